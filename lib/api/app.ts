@@ -68,6 +68,7 @@ import { Batches } from "./batches/batches.ts";
 import { inBackground } from "../std/background.ts";
 import { addKeptDiskOperation } from "./routes/storage/kept_disks.ts";
 import { withRemedies } from "./pipeline/refusal_remedies.ts";
+import { addTagOperation } from "./routes/vms/tags.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -244,6 +245,7 @@ export function createApp(o: ApiOptions): Api {
     catchUp: async () => await o.access?.refresh(),
   };
   addVmOperations(endpoints, { vms, tracking, hosts: o.hosts, vmHosts });
+  addTagOperation(api);
   addKeptDiskOperation(endpoints, { data: o.data, inventory });
   addRunstateOperations(endpoints, { vms, tracking });
   addBatchOperations(endpoints, { tracking, batches, operations, inventory, hostUuid, forwarder, others });

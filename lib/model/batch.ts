@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isSameData } from "../std/json.ts";
 
 /** How many VMs one batch can have. */
 export const BATCH_MAX = 10_000;
@@ -6,6 +7,7 @@ export const BATCH_MAX = 10_000;
 export const START_ROUTE = "POST /vms/{uuid}/runstate/boot";
 export const STOP_ROUTE = "DELETE /vms/{uuid}/runstate/boot";
 export const MIGRATE_ROUTE = "POST /vms/{uuid}/runstate/migrate";
+export const BACKUP_ROUTE = "POST /vms/{uuid}/backups";
 
 /** What a batch may still begin after a restart of virtxd. */
 export const RESUMABLE_ROUTES = [
@@ -15,6 +17,9 @@ export const RESUMABLE_ROUTES = [
   "POST /vms/{uuid}/runstate/pause",
   "DELETE /vms/{uuid}/runstate/pause",
   MIGRATE_ROUTE,
+  "POST /vms/{uuid}/tags",
+  "POST /vms/{uuid}/snapshots",
+  BACKUP_ROUTE,
 ] as const;
 
 /** The others cannot be undone, or rest on what the user knew at the time, such as that a site is down. */
@@ -35,6 +40,17 @@ export const BATCH_ITEM_STATES = [
   "failed",
   "skipped",
 ] as const;
+
+type Body = Readonly<Record<string, unknown>> | undefined;
+
+/** Sends a body that all items have only once. Thousands of copies would not fit into a request. */
+export function withSharedBody<Item extends { readonly body: Body }>(
+  items: readonly Item[],
+): { readonly body?: Body; readonly items: readonly Item[] } {
+  const body = items[0]?.body;
+  if (!items.every((item) => isSameData(item.body, body))) return { items };
+  return { body, items: items.map((item) => ({ ...item, body: undefined })) };
+}
 
 /** Whether a batch has finished with a VM. */
 export function isSettled({ state }: { readonly state?: string | undefined }): boolean {

@@ -47,6 +47,9 @@ vm clone web copy => 0.uuid
 vm move-disk late disk0.qcow2 /vms/ds/late.raw --dry-run => 0.fits=true
 vm move-disk late disk0.qcow2 /vms/ds/late.raw => 0.changes.0.after=/vms/ds/late.raw
 vm sparsify web => 0.freed
+vm tag web --remove trial => 0.state=completed
+vm tag web --remove trial --dry-run => 0.name=web
+snapshot create web a --dry-run => 0.name=web
 vm modernize web --dry-run => 0.kind
 vm modernize web => 0.steps
 vm secure-boot list web => 0.state=off

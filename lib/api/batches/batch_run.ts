@@ -106,7 +106,7 @@ export class BatchRun {
       if (state === "running") {
         throw new VirtxError("interrupted", "virtxd restarted: check the VM to see whether it was changed");
       }
-      await this.#runner.whenReady(index, { ...given, route }, async (carryOut) => {
+      await this.#runner.whenReady(index, { body: batch.body, ...given, route }, async (carryOut) => {
         // Nothing is awaited between the last check and the update, so a pause reports all that have begun.
         while (this.#mustWait(route)) await delay(LOOK_MS, signal);
         signal.throwIfAborted();

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AccessControl } from "../../access/access_control.ts";
 import type { Inventory, VmEntry } from "../../cluster/inventory/inventory.ts";
-import { type BatchRoute, RESUMABLE_ROUTES, STOP_ROUTE } from "../../model/batch.ts";
+import { BACKUP_ROUTE, type BatchRoute, RESUMABLE_ROUTES, STOP_ROUTE } from "../../model/batch.ts";
 import { inStartOrder, type StartRule, startRuleOf } from "../../model/definition/start_order.ts";
 import { VirtxError } from "../../model/error.ts";
 import { unknownOperation } from "../../model/error_texts.ts";
@@ -214,7 +214,12 @@ export class Batches {
       ledger.mode = "stop";
       if (this.#ended.push(id) > ENDED_MAX) this.#known.delete(this.#ended.shift() ?? "");
     }
-    const items = run.outcomes;
+    // Every client gets the result of an operation, and each backup has the whole definition of its VM.
+    const items = run.outcomes.map((outcome, index) =>
+      (batch.items[index]?.route ?? batch.route) === BACKUP_ROUTE
+        ? { ...outcome, result: undefined }
+        : outcome
+    );
     const failed = items.filter(({ error }) => error !== undefined);
     const first = failed.find(({ state }) => state !== "skipped") ?? failed[0];
     if (first) control.warn(`${failed.length} of ${items.length} failed: ${first.error?.detail}`);

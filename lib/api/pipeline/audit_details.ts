@@ -11,7 +11,7 @@ import type { Exchange } from "./exchange.ts";
 /** The operations that make, change or remove a definition. Others are spared the reads of the disks. */
 const DEFINING: ReadonlySet<string> = new Set(
   `VmCreate VmLaunch VmImport VmImportOva VmRegister VmUpdate VmModernize VmAdoptNics VmDelete VmRestore
-  VmSecureBootEnroll
+  VmSecureBootEnroll VmTag
   BackupRestore TrashRestore TrashUndo SnapshotRevert VmSwitchover ReplicaTakeover ReplicaPromote
   ReplicaFailback`.split(/\s+/),
 );

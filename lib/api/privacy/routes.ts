@@ -43,7 +43,7 @@ const OWN_VM = `
   VmInterrupt VmKeys VmRescan VmMigrate VmMigrateGet VmMigrateAbort VmPlacement VmSamples VmHistory
   VmGuestGet VmGuestPassword VmGuestKeys VmGuestTrim VmGuestTime VmMetrics
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
-  VmSecureBootGet VmSecureBootEnroll VmUserDataGet
+  VmSecureBootGet VmSecureBootEnroll VmTag VmUserDataGet
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget
   SnapshotUpdate
   VmBackup VmRestore VmFirewallGet HaVmGet HaEnable HaDisable`;

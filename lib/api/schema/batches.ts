@@ -26,6 +26,9 @@ export type BatchItem = z.output<typeof ItemSchema>;
 export const BatchSchema = z.strictObject({
   route: z.enum(BATCH_ROUTES).openapi({ description: "The method and the path of the request for each VM" }),
   items: z.array(ItemSchema).min(1).max(BATCH_MAX),
+  body: z.record(z.string(), z.unknown()).optional().openapi({
+    description: "For the items without a body of their own",
+  }),
   parallel: int32("How many are in progress at a time", PARALLEL_MAX, 1).default(4),
   stoponerror: flag("After a failure, skip the VMs whose turn has not come").default(false),
   ordered: flag("Follow the VMs' start order and delays. Shutdowns go in reverse, without delays").optional(),
@@ -54,7 +57,9 @@ const OutcomeSchema = z.object({
   }),
   operation: Uuid.optional().openapi({ description: "The operation for this VM" }),
   progress: TrackedOperationSchema.shape.progress,
-  result: z.unknown().optional().openapi({ description: "The result of that operation" }),
+  result: z.unknown().optional().openapi({
+    description: "The result of that operation. That of a backup is only in BatchGet",
+  }),
   movedfrom: Uuid.optional().openapi({ description: "The host that it leaves in order to start" }),
   off: flag("Whether the guest has shut down, if the batch has waited for that").optional(),
   warning: text("What may surprise although it succeeded").optional(),

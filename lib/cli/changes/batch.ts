@@ -2,7 +2,7 @@
 import { RemoteBatch } from "../../client/batches.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import type { Batch, BatchStatus } from "../../model/api.gen.ts";
-import { BATCH_ROUTES, type BatchRoute, isSettled } from "../../model/batch.ts";
+import { BATCH_ROUTES, type BatchRoute, isSettled, withSharedBody } from "../../model/batch.ts";
 import { HostState } from "../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { problemError } from "../../http/answer_error.ts";
@@ -59,7 +59,9 @@ export async function runAsBatch<T>(work: BatchWork<T>, options: ChangeOptions):
     ...own !== route && { route: own },
   }));
   // It may be too large, or the token may be for other hosts than the one that answers.
-  const batch = await ifAnswered(RemoteBatch.create(cluster, { ...settings, route, items, untiloff: true }));
+  const batch = await ifAnswered(
+    RemoteBatch.create(cluster, { ...settings, route, ...withSharedBody(items), untiloff: true }),
+  );
   if (batch === undefined) return false;
   for (const [vm, error] of refused) await onTurn(vm, () => Promise.reject(error));
   await new BatchFollower(batch, members, onTurn, options).follow();

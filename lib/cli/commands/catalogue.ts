@@ -52,7 +52,7 @@ const NOUNS: readonly Noun[] = [
   {
     name: "snapshot",
     summary: "VM snapshots and rollback",
-    commands: SNAPSHOT_COMMANDS,
+    commands: SNAPSHOT_COMMANDS.map(withDryRun),
   },
   { name: "image", summary: "Disk images and templates", commands: IMAGE_COMMANDS },
   { name: "preset", summary: "Named flags for new VMs", commands: PRESET_COMMANDS },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command } from "../core/command.ts";
-import { EXCLUDE_FLAG, VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 
 const NAME: Argument = { name: "name", summary: "The name of the snapshot", kind: "word" };
 
@@ -20,19 +20,21 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
     derives: { verbs: ["get"], what: "snapshot", missing: "no_such_snapshot", keyLength: 2 },
     synonyms: ["vm snapshot"],
     safety: "harmless",
-    summary: "Take a snapshot of a running or stopped VM",
+    summary: "Take a snapshot of running or stopped VMs",
     description:
       "It has the VM's disks, definition, UEFI variables and TPM state. A guest with an agent is " +
-      "frozen for that instant. A snapshot is stored beside the disks, so it is not a backup.\n\n" +
+      "frozen for that instant. A snapshot is stored beside the disks, so it is not a backup. " +
+      "Several VMs are not frozen at the same instant.\n\n" +
       "Cost: no data is copied. What the guest writes afterwards takes new space, up to the size of its " +
       "disks, and each snapshot makes reads a little slower. With --memory, the guest is paused while " +
       "all its memory is written.\n\n" +
       "Blocks: only moving a disk to or from Ceph or LVM, and migrating with local disks.",
-    arguments: [VM, NAME],
+    arguments: [{ ...VM, many: true, optional: true }, NAME],
     flags: [
       { name: "memory", summary: "Include the memory state, so that the guest can resume from this instant" },
       { name: "description", value: "<text>", summary: "A free-text description" },
       EXCLUDE_FLAG,
+      SELECTOR_FLAG,
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx snapshot create web2 before-upgrade", summary: "Of its disks" }],

@@ -176,6 +176,7 @@ const ORDER: readonly string[] = [
   "create",
   "update",
   "edit",
+  "tag",
   "clone",
   "template",
   "disks",

@@ -547,6 +547,26 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
     load: () => import("../run/vm/vm_edit.ts"),
   },
   {
+    path: ["vm", "tag"],
+    summary: "Set and remove tags of VMs",
+    description:
+      "Their other tags stay. This affects the jobs, firewall groups and tokens that select VMs by tag.",
+    arguments: [VMS],
+    flags: [
+      {
+        name: "set",
+        value: "<name=value>",
+        repeat: true,
+        summary: "Add or replace this tag; a name alone means name=true",
+      },
+      { name: "remove", value: "<name>", repeat: true, summary: "Remove this tag from the VMs that have it" },
+      SELECTOR_FLAG,
+      ...WAIT_FLAGS,
+    ],
+    examples: [{ command: "virtx vm tag web1 web2 --set env=prod --remove trial", summary: "Tag two VMs" }],
+    load: () => import("../run/vm/vm_tag.ts"),
+  },
+  {
     path: ["vm", "modernize"],
     summary: "Upgrade the virtual hardware of older VMs",
     description:

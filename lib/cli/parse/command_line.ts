@@ -126,8 +126,10 @@ export class CommandLine {
   #arguments(): ReadonlyMap<string, readonly string[]> {
     const given = new Map<string, readonly string[]>();
     const words = [...this.#words];
-    for (const argument of this.#command.arguments ?? []) {
-      const taken = argument.many ? words.splice(0) : words.splice(0, 1);
+    const declared = this.#command.arguments ?? [];
+    for (const [at, argument] of declared.entries()) {
+      // As in cp, a list leaves a word for each argument after it.
+      const taken = words.splice(0, argument.many ? words.length - (declared.length - at - 1) : 1);
       if (taken.length === 0 && !argument.optional) this.#messages.push(missing(argument));
       for (const word of taken) this.#isChoice(argument.choices, word, `<${argument.name}>`);
       given.set(argument.name, taken);

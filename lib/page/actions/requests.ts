@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { counted } from "../../cli/output/human.ts";
+import { counted, nameList } from "../../cli/output/human.ts";
 import type { BodyOf, InputOf, Route } from "../../client/routes.ts";
 import type { Batch, BatchItem, BatchResult, VmMigrateOptions } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
@@ -12,7 +12,7 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster, clusterChange } from "../live/store.ts";
 import { tell } from "../parts/overlays.tsx";
 import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
-import { START_ROUTE, STOP_ROUTE } from "../../model/batch.ts";
+import { START_ROUTE, STOP_ROUTE, withSharedBody } from "../../model/batch.ts";
 import { mayLackMemory } from "../../placement/placed_start.ts";
 
 /** How long a restart waits for the guest to shut down. */
@@ -94,7 +94,7 @@ async function submit<R extends VmRoute>(
     const { result } = await carryOut("POST /batches", {
       body: {
         route,
-        items: vms.map((vm) => ({ ...itemOf(vm), ...isStart && { place: "auto" as const } })),
+        ...withSharedBody(vms.map((vm) => ({ ...itemOf(vm), ...isStart && { place: "auto" as const } }))),
         parallel: o.parallel,
         ordered: isStart || route === STOP_ROUTE,
         resume: true,
@@ -146,8 +146,14 @@ function report(endings: ReadonlyMap<VmRow, Ending>, { done, after }: Omit<Chang
     tell("good", `${namesOf(changed)} ${changed.length === 1 ? "was" : "were"} ${done}.`);
   }
   const [first] = failures;
+  const failed = [...endings].flatMap(([vm, { error }]) => error ? vm : []);
   if (first) {
-    tell("bad", failures.length === 1 ? first : `${failures.length} VMs have failed. The first: ${first}`);
+    tell(
+      "bad",
+      failures.length === 1
+        ? first
+        : `${failures.length} VMs have failed: ${nameList(failed)}. The first: ${first}`,
+    );
   }
 }
 

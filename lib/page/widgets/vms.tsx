@@ -16,6 +16,7 @@ import { capitalised } from "../parts/states.tsx";
 import { tagText } from "../parts/tags.tsx";
 import { ChipsField } from "./chips.tsx";
 import { Group, useControls } from "./group.tsx";
+import { completeTag } from "../../cli/changes/tag_input.ts";
 
 const MATCHES_SHOWN = 20;
 const MATCHES_COUNTED = 1_000;
@@ -29,12 +30,6 @@ function useTags(): readonly string[] {
     const tags = cluster.vmsByName.flatMap(({ customs }) => customs.filter(isTag).map(tagText));
     return [...new Set(tags)].sort(compareNames);
   }, [cluster.vms.size]);
-}
-
-/** Selectors need a value, so a plain word gets one. */
-function completeTag(typed: string): string {
-  const tag = typed.trim();
-  return tag === "" || tag.includes("=") ? tag : `${tag}=true`;
 }
 
 /** Its value is a VM's name, or its UUID if the name is ambiguous. */

@@ -70,6 +70,7 @@ const PASSIVE: readonly string[] = [
 const FLAGS: Readonly<Record<string, string>> = {
   "vm create": "--name new --memory 64MiB --disk size=1MiB",
   "launch": "--ssh-key none --net network=default",
+  "vm tag": "--set env=prod",
   "vm update": "--memory 96MiB",
   "vm guest password": "--file FILE",
   "vm wait": "--for poweroff",

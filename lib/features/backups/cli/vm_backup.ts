@@ -33,7 +33,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       uuid: vm.uuid,
       body: { ...options, exclude: excluded.get(vm.uuid) },
     }),
-    done: (result, warning) => told(readAs("Backup", result)) + (warning && `; ${warning}`),
+    done: (result, warning) =>
+      (result === undefined ? "backed up" : told(readAs("Backup", result))) + (warning && `; ${warning}`),
     details: (result) => ({ backup: result === undefined ? null : readAs("Backup", result).name }),
     begun: "backing up",
   }));

@@ -35,6 +35,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a VM in the scope, and a network and ports that are given to the token":
     /^PortForward(Create|Set) (ports|listen|network|vm|mac)$/,
   "a request that is checked by itself": /^VmBatch items\.(uuid|host)$/,
+  "tags, which are checked as an update; see cli/selections_test.ts": /^VmTag (set\.(name|value)|remove)$/,
   "a position among the changes of a batch": /^BatchGet since$/,
   "a pool, in which each VM has its own directory": /^(VmBackup|VmRestore|BackupRestore) pool$/,
   "part of a definition that is checked as a whole, see the restores below":
@@ -194,9 +195,10 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
           : "";
         if (line === "POST /batches") {
           for (const route of schemas.Batch.properties.route.enum) {
+            const bodies: Record<string, object> = { migrate: { host: "" }, snapshots: { name }, tags: {} };
             const { items: [{ error }] } = await blue.does(line, {
               route,
-              items: [{ uuid, body: route.endsWith("migrate") ? { host: "" } : undefined }],
+              items: [{ uuid, body: bodies[route.replace(/.*\//, "")] }],
             });
             assert.equal(error.code, /(promote|switchover)$/.test(route) ? "role_required" : "denied", route);
           }

@@ -232,6 +232,8 @@ Deno.test("the table is in order: names, letters and words are unique and end as
     assert.equal(new Set(names).size, names.length, path.join(" "));
     assert.equal(new Set(letters).size, letters.length, path.join(" "));
     assert.match(summary, /^[A-Z].*[^.]$/, path.join(" "));
-    for (const argument of args.slice(0, -1)) assert.ok(!argument.many && !argument.optional, path.join(" "));
+    // Words can only be assigned if at most one argument varies in length: a list, or the last one.
+    assert.ok(args.filter(({ many, optional }) => many || optional).length <= 1, path.join(" "));
+    for (const argument of args.slice(0, -1)) assert.ok(argument.many || !argument.optional, path.join(" "));
   }
 });
