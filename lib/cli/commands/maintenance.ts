@@ -190,7 +190,7 @@ export const PLAN_COMMAND: Command = {
   summary: "Show what would not fit if hosts were lost, or VMs added",
   description:
     "Changes nothing. Without flags it tries the loss of each host (N+1). VMs that are off need no new " +
-    "host, and reserve memory only for autostart or a pending HA restart. " +
+    "host, and reserve memory only for autostart, hugepages or a pending HA restart. " +
     "Exits with 1 if a VM would have no host.",
   flags: [
     {

@@ -28,7 +28,7 @@ export const SNAPSHOT_COMMANDS: readonly Command[] = [
       "Cost: no data is copied. What the guest writes afterwards takes new space, up to the size of its " +
       "disks, and each snapshot makes reads a little slower. With --memory, the guest is paused while " +
       "all its memory is written.\n\n" +
-      "Blocks: only moving a disk to or from Ceph or LVM, and migrating with local disks.",
+      "Blocks: only moving a disk to or from Ceph or LVM.",
     arguments: [{ ...VM, many: true, optional: true }, NAME],
     flags: [
       { name: "memory", summary: "Include the memory state, so that the guest can resume from this instant" },
