@@ -12,6 +12,7 @@ import type { Credentials } from "../pki/credentials.ts";
 import { pemBlocks } from "../pki/pem.ts";
 import { byName } from "../std/by_name.ts";
 import { parseIfJson } from "../std/json.ts";
+import { hasGrants } from "../model/access/network_grant.ts";
 
 const FORMAT = RECORD_FORMATS.access;
 /** Keeps these signatures apart from all others that the authority makes. */
@@ -67,9 +68,12 @@ const Scope = z.strictObject({
     disk: Amount,
   }).optional(),
   private: z.boolean().optional(),
+  networks: z.array(z.string()).optional(),
+  firewalls: z.array(z.string()).optional(),
+  file_restore: z.boolean().optional(),
 });
 
-/** A token whose scope also has hosts or limits, or is private. */
+/** A token whose scope also has hosts, limits or grants, or is private. */
 const ConfinedToken = Token.extend({ scope: Scope }).optional().catch(undefined);
 
 /** A client certificate in the place of a token's text. */
@@ -100,9 +104,14 @@ const Oidc = z.object({
   groups: Groups,
   /** Apart from `groups`, all of which 0.3 would reject for one scope that it does not know. */
   privateGroups: Groups,
-}).transform(({ privateGroups, ...settings }): OidcSettings =>
-  privateGroups
-    ? { ...settings, groups: [...settings.groups ?? [], ...privateGroups].sort(byName) }
+  /** Likewise for 0.4. */
+  grantedGroups: Groups,
+}).transform(({ privateGroups, grantedGroups, ...settings }): OidcSettings =>
+  privateGroups || grantedGroups
+    ? {
+      ...settings,
+      groups: [...settings.groups ?? [], ...privateGroups ?? [], ...grantedGroups ?? []].sort(byName),
+    }
     : settings
 );
 
@@ -164,8 +173,8 @@ export function signList(list: AccessList, cluster: string, key: string): string
   const oidc = list.oidc && storedOidc(list.oidc);
   const text = JSON.stringify(
     { cluster, ...list, tokens, limited, confined, certified, oidc },
-    // 0.3 would reject a scope for this field, even if it is false.
-    (key, value) => key === "private" && value === false ? undefined : value,
+    // Older versions would reject a scope for these fields, even if they are false.
+    (key, value) => (key === "private" || key === "file_restore") && value === false ? undefined : value,
   );
   const signature = sign("sha256", bytesOf(text), key).toString("base64");
   return JSON.stringify({ format: FORMAT, list: text, signature }) + "\n";
@@ -208,15 +217,16 @@ export function readSignedList(
 function kindOf({ scope, certificate }: StoredToken): "tokens" | "limited" | "confined" | "certified" {
   if (certificate !== undefined) return "certified";
   if (scope === undefined) return "tokens";
+  if (hasGrants(scope)) return "confined";
   return scope.hosts === undefined && scope.limits === undefined && !scope.private ? "limited" : "confined";
 }
 
 function storedOidc(settings: OidcSettings): object {
-  const { groups = [], privateGroups } = Object.groupBy(
+  const { groups = [], ...newer } = Object.groupBy(
     settings.groups ?? [],
-    ({ scope }) => scope.private ? "privateGroups" : "groups",
+    ({ scope }) => hasGrants(scope) ? "grantedGroups" : scope.private ? "privateGroups" : "groups",
   );
-  return privateGroups ? { ...settings, groups, privateGroups } : settings;
+  return Object.keys(newer).length > 0 ? { ...settings, groups, ...newer } : settings;
 }
 
 /**

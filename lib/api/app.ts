@@ -69,6 +69,7 @@ import { inBackground } from "../std/background.ts";
 import { addKeptDiskOperation } from "./routes/storage/kept_disks.ts";
 import { withRemedies } from "./pipeline/refusal_remedies.ts";
 import { addTagOperation } from "./routes/vms/tags.ts";
+import { NetworkGrants } from "./pipeline/network_grants.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -184,6 +185,16 @@ export function createApp(o: ApiOptions): Api {
     if (!success) throw new VirtxError("unreachable", "the answer of its host is not a VM");
     return data.def;
   };
+  const networks = o.ports?.networks;
+  const grants = new NetworkGrants({
+    networks,
+    storage,
+    access: o.access,
+    olderHosts: () =>
+      [...inventory.hosts()].filter(({ uuid }) =>
+        uuid !== hostUuid && cluster?.member(uuid)?.peer.capabilities.has("scope_grants") === false
+      ).map(({ def }) => def.name),
+  });
   const guard = new TokenGuard({
     hostUuid,
     inventory,
@@ -191,7 +202,7 @@ export function createApp(o: ApiOptions): Api {
     data: o.data,
     compat: o.compat,
     countsSnapshots: (user) => o.access?.countsSnapshots(user) ?? true,
-    networks: o.ports?.networks,
+    grants,
     definitionOf,
     snapshotsOf: snapshotReader({ hostUuid, disks: o.disks, storage, forwarder, timeoutMs: READ_MS }),
   });
@@ -199,7 +210,7 @@ export function createApp(o: ApiOptions): Api {
     routing,
     vmHosts,
     guard,
-    privacy: new PrivacyGuard({ inventory, unsure }),
+    privacy: new PrivacyGuard({ inventory, unsure, networks, storage }),
     bodies: new BodyReader(o.bodies),
     authentication,
     auditing: o.audit?.auditing,
@@ -229,6 +240,7 @@ export function createApp(o: ApiOptions): Api {
   const api: RouteContext = {
     endpoints,
     tracking,
+    grants,
     batchRules: batches.ruleSources,
     inNameOf: (sender) => batches.inNameOf(sender),
     forwarder,

@@ -49,7 +49,7 @@ export interface ClusterServices {
 }
 
 export function addClusterRoutes(api: RouteContext, o: ClusterServices, sessions: Sessions): void {
-  const { endpoints, inventory, hostUuid, signer, catchUp, clock, log } = api;
+  const { endpoints, inventory, hostUuid, signer, catchUp, clock, log, grants } = api;
   const { cluster } = o;
   const firstSigner = () => o.ca?.signers.first;
   if (o.hosts) {
@@ -68,9 +68,9 @@ export function addClusterRoutes(api: RouteContext, o: ClusterServices, sessions
   }
   addDeviceOperations(endpoints, { access: o.access, signer });
   if (o.audit) addAuditOperations(endpoints, { ...o.audit, hostUuid });
-  addTokenOperations(endpoints, { access: o.access, signer, clock });
+  addTokenOperations(endpoints, { access: o.access, signer, clock, grants });
   addSessionOperations(endpoints, { sessions, access: o.access, origin: o.origin });
-  addOidcOperations(endpoints, { access: o.access, secret: o.oidcSecret, signer });
+  addOidcOperations(endpoints, { access: o.access, secret: o.oidcSecret, signer, grants });
   addSecretOperations(endpoints, { secrets: o.secrets, signer, catchUp });
   if (cluster) addClusterOperations(endpoints, cluster);
   if (o.admission) addJoinOperations(endpoints, o.admission, o.gossipKeys, firstSigner);

@@ -12,11 +12,13 @@ import type { Forwarder } from "./pipeline/forwarder.ts";
 import type { Tracking } from "./pipeline/tracking.ts";
 import type { SchedulingUseCases } from "./routes/placement.ts";
 import type { Batches } from "./batches/batches.ts";
+import type { NetworkGrants } from "./pipeline/network_grants.ts";
 
 /** What a group of routes gets from the API. */
 export interface RouteContext {
   readonly endpoints: Endpoints;
   readonly tracking: Tracking;
+  readonly grants: NetworkGrants;
   /** Where a batch with this route finds the start order, if not in the inventory. */
   readonly batchRules: Batches["ruleSources"];
   /** For an operation that consists of other requests. */

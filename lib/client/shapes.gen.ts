@@ -14,8 +14,9 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AuditCopyList: { items: "AuditCopy[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", origin: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", name: "string?", vm: "string?", action: "string?", warning: "string?", parameters: "unknown{}?", before: "unknown{}?", after: "unknown{}?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
-  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", doubt: "string?", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?" },
+  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", charged: "BackupCharged?", vmdef: "Vmdef", disks: "BackupDisk[]", flaw: "string", doubt: "string?", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?" },
   BackupAdoption: { adopted: "number" },
+  BackupCharged: { host: "string" },
   BackupDisk: { path: "string", id: "string?", bytes: "number", physical: "number", parent: "string", why: "string" },
   BackupFiles: { items: "GuestFile[]", filesystems: "BackupFilesystem[]" },
   BackupFilesystem: { device: "string", type: "string" },
@@ -182,7 +183,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   KeptDiskList: { items: "KeptDisk[]" },
   LatestBackup: { vm: "string", taken: "number", partial: "boolean?" },
   LatestBackups: { items: "LatestBackup[]", missing: "string[]" },
-  LaunchChoices: { images: "LaunchImage[]", networks: "string[]", network: "string", creates_network: "boolean" },
+  LaunchChoices: { images: "LaunchImage[]", networks: "string[]", bridges: "string[]?", network: "string", creates_network: "boolean" },
   LaunchImage: { name: "string", title: "string", user: "string", disk: "number", url: "string", present: "boolean" },
   Lease: { key: "string", vm: "string?", holder: "LeaseHost?", flaw: "string?" },
   LeaseHost: { id: "number", uuid: "string?", generation: "number", state: "string" },
@@ -274,7 +275,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   PrometheusTargetLabels: { instance: "string", arch: "string" },
   Quota: { name: "string", limits: "QuotaLimits", used: "QuotaUsage", space: "QuotaSpace?" },
   QuotaLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
-  QuotaSpace: { disks: "number", snapshots: "number", images: "number", unmeasured: "string[]", ignoressnapshots: "boolean?" },
+  QuotaSpace: { disks: "number", snapshots: "number", backups: "number?", images: "number", unmeasured: "string[]", ignoressnapshots: "boolean?" },
   QuotaUsage: { vms: "number", vcpus: "number", memory: "number", disk: "number?" },
   Ranking: { items: "MigrationVerdict[]" },
   Ready: { ready: "boolean", degraded: "string[]", elsewhere: "string[]?" },
@@ -336,7 +337,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   StackMembersItem: { name: "string", stack: "string" },
   Token: { id: "string", name: "string", role: "Role", created: "number", expires: "number", by: "string", scope: "TokenScope?", certificate: "string?" },
   TokenList: { items: "Token[]" },
-  TokenScope: { name: "string?", custom: "TokenScopeCustom?", hosts: "string[]?", limits: "TokenScopeLimits?", private: "boolean?" },
+  TokenScope: { name: "string?", custom: "TokenScopeCustom?", hosts: "string[]?", limits: "TokenScopeLimits?", private: "boolean?", networks: "string[]?", firewalls: "string[]?", file_restore: "boolean?" },
   TokenScopeCustom: { name: "string", value: "string" },
   TokenScopeLimits: { vms: "number?", vcpus: "number?", memory: "number?", disk: "number?" },
   TrackedOperation: { id: "string", op: "string", vm: "string", host: "string", state: "string", started: "number", ended: "number", by: "string?", vmname: "string?", action: "string?", error: "Problem?", result: "unknown?", warning: "string?", progress: "OperationProgress?" },
@@ -581,7 +582,7 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
 
 export interface Shapes {
   AddressSet: api.AddressSet; AddressSetListAnswer: api.AddressSetListAnswer; AddressSetObjectListAnswer: api.AddressSetObjectListAnswer; AddressSetObjectListAnswerItem: api.AddressSetObjectListAnswerItem; AllowedDevices: api.AllowedDevices; AuditCopy: api.AuditCopy; AuditCopyList: api.AuditCopyList; AuditEntry: api.AuditEntry; AuditList: api.AuditList;
-  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobProgress: api.BackupJobProgress; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupJobVm: api.BackupJobVm; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BatchStatus: api.BatchStatus; BlockedConnections: api.BlockedConnections; BlockedConnectionsItem: api.BlockedConnectionsItem; BlockedConnectionsMissingItem: api.BlockedConnectionsMissingItem; BrokenLease: api.BrokenLease;
+  Backup: api.Backup; BackupAdoption: api.BackupAdoption; BackupCharged: api.BackupCharged; BackupDisk: api.BackupDisk; BackupFiles: api.BackupFiles; BackupFilesystem: api.BackupFilesystem; BackupJob: api.BackupJob; BackupJobKeep: api.BackupJobKeep; BackupJobList: api.BackupJobList; BackupJobListUncoveredItem: api.BackupJobListUncoveredItem; BackupJobObjectListAnswer: api.BackupJobObjectListAnswer; BackupJobObjectListAnswerItem: api.BackupJobObjectListAnswerItem; BackupJobProgress: api.BackupJobProgress; BackupJobSelector: api.BackupJobSelector; BackupJobSelectorCustom: api.BackupJobSelectorCustom; BackupJobVm: api.BackupJobVm; BackupList: api.BackupList; BackupTarget: api.BackupTarget; BackupTargetAdded: api.BackupTargetAdded; BackupTargetChecked: api.BackupTargetChecked; BackupTargetKeep: api.BackupTargetKeep; BackupTargetList: api.BackupTargetList; BackupTargetObjectListAnswer: api.BackupTargetObjectListAnswer; BackupTargetObjectListAnswerItem: api.BackupTargetObjectListAnswerItem; BackupTest: api.BackupTest; BackupTransfer: api.BackupTransfer; BackupVerification: api.BackupVerification; BatchOutcome: api.BatchOutcome; BatchResult: api.BatchResult; BatchStatus: api.BatchStatus; BlockedConnections: api.BlockedConnections; BlockedConnectionsItem: api.BlockedConnectionsItem; BlockedConnectionsMissingItem: api.BlockedConnectionsMissingItem; BrokenLease: api.BrokenLease;
   CaBackup: api.CaBackup; CaHolder: api.CaHolder; CaNextExpiry: api.CaNextExpiry; CaProblem: api.CaProblem; CaStatus: api.CaStatus; CapacityPlan: api.CapacityPlan; CapacityPlanHomeles: api.CapacityPlanHomeles; ChapBinding: api.ChapBinding; ClusterCpu: api.ClusterCpu; ClusterCpuHost: api.ClusterCpuHost; ClusterHistory: api.ClusterHistory; ClusterObject: api.ClusterObject; ClusterObjectHost: api.ClusterObjectHost; ClusterProblem: api.ClusterProblem; ClusterProblemHost: api.ClusterProblemHost; ClusterProblemList: api.ClusterProblemList; ClusterProblemSubject: api.ClusterProblemSubject; ClusterTestCheck: api.ClusterTestCheck; ClusterTestStatus: api.ClusterTestStatus; ClusterTestSummary: api.ClusterTestSummary; Consistency: api.Consistency; Cpuarch: api.Cpuarch;
   Death: api.Death; Defaults: api.Defaults; DefaultsPreset: api.DefaultsPreset; DefinitionIssue: api.DefinitionIssue; DefinitionVerdict: api.DefinitionVerdict; DiskBus: api.DiskBus; DiskDevice: api.DiskDevice; DiskManagement: api.DiskManagement; DiskMetrics: api.DiskMetrics; DiskProvisioning: api.DiskProvisioning; DiskUsage: api.DiskUsage; DiskUsageList: api.DiskUsageList; Drain: api.Drain; DrainSettings: api.DrainSettings; DrainVm: api.DrainVm;
   EditStep: api.EditStep; EmptiedTrash: api.EmptiedTrash; EmptiedTrashLeftItem: api.EmptiedTrashLeftItem; ErrorCode: api.ErrorCode; Extent: api.Extent; Extents: api.Extents;

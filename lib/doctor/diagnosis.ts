@@ -32,7 +32,7 @@ import { bootProblems, serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
 import { hungPoolProblems, sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
-import { scopedUsers, tokenAdvice } from "./token_advice.ts";
+import { grantAdvice, scopedUsers, tokenAdvice } from "./token_advice.ts";
 import { askVirtxd, localServer } from "./told.ts";
 import { isSingleHost } from "../setup/service_unit.ts";
 import { planSingleHost } from "../setup/single_host.ts";
@@ -137,8 +137,8 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const forVms = plan && !("away" in told)
     ? await attempt(new Problems(), "Secure Boot", () => secureBootVmAdvice(plan.uuid))
     : [];
-  const forTokens = credentials && !("away" in told) && config?.compat !== "0.2"
-    ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc))
+  const forTokens = credentials && !("away" in told)
+    ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc, config?.compat !== "0.2"))
     : [];
   return {
     host: plan?.name ?? hostName(libc),
@@ -169,10 +169,11 @@ async function checkWithoutStorage(libc: Libc, problems: Problems, isInCluster: 
   problems.add(...await attempt(problems, "the bridges", () => bridgeProblems(libc)) ?? []);
 }
 
-async function scopeAdvice(libc: Libc): Promise<readonly Problem[]> {
+async function scopeAdvice(libc: Libc, needsOffers: boolean): Promise<readonly Problem[]> {
   using server = localServer();
   const users = await scopedUsers(new Cluster(server), Date.now());
-  return users ? await tokenAdvice(users, new LocalFiles(libc)) : [];
+  if (!users) return [];
+  return [...grantAdvice(users), ...needsOffers ? await tokenAdvice(users, new LocalFiles(libc)) : []];
 }
 
 /** While virtxd runs, it reports these itself. */

@@ -8,6 +8,7 @@ import { isImportedFile } from "../model/storage/ova.ts";
 import type { Files } from "../posix/files.ts";
 import type { Problem } from "../setup/problems.ts";
 import { listed } from "../std/listed.ts";
+import type { User } from "../model/access/principal.ts";
 
 /** Bounds the search for ISOs on a large storage. */
 const DIRECTORIES_MAX = 200;
@@ -17,6 +18,8 @@ const PATTERNS_MAX = 5;
 export interface ScopedUsers {
   /** `token "ci"`, `SSO group "dev"`. */
   readonly names: readonly string[];
+  /** Those that are private, but may use every bridge. */
+  readonly ungranted: readonly string[];
   readonly offers: readonly string[];
   /** The names of all VMs. Their directories are not searched. */
   readonly vms: readonly string[];
@@ -28,23 +31,36 @@ export async function scopedUsers(cluster: Cluster, now: number): Promise<Scoped
     ifKnown(cluster.call("GET /tokens")),
     ifKnown(cluster.call("GET /oidc")),
   ]);
-  const names = [
-    ...(tokens?.items ?? []).filter(({ role, scope, expires }) =>
-      role === "operator" && scope && expires > now
-    )
-      .map(({ name }) => `token "${name}"`),
-    ...(oidc?.groups ?? []).filter(({ role }) => role === "operator").map(({ name }) =>
+  const operators = (matches: (user: Pick<User, "scope">) => unknown): readonly string[] => [
+    ...(tokens?.items ?? []).filter(({ role, expires }) => role === "operator" && expires > now).filter(
+      matches,
+    ).map(({ name }) => `token "${name}"`),
+    ...(oidc?.groups ?? []).filter(({ role }) => role === "operator").filter(matches).map(({ name }) =>
       `SSO group "${name}"`
     ),
   ];
+  const names = operators(({ scope }) => scope);
+  const ungranted = operators(({ scope }) => scope?.private && !scope.networks);
   if (names.length === 0) return undefined;
   const [defaults, vms] = await Promise.all([ifKnown(cluster.call("GET /defaults")), cluster.vms()]);
-  return { names, offers: defaults?.offers ?? [], vms: vms.map(({ name }) => name) };
+  return { names, ungranted, offers: defaults?.offers ?? [], vms: vms.map(({ name }) => name) };
+}
+
+/** Names the private teams that can reach the hosts' own network. */
+export function grantAdvice({ ungranted }: ScopedUsers): readonly Problem[] {
+  if (ungranted.length === 0) return [];
+  return [{
+    what: `${
+      listed(ungranted)
+    } can connect VMs to every bridge, including the hosts' own, despite a private scope`,
+    todo: "once all hosts are upgraded, grant each its networks: virtx token update NAME --net NETWORK, " +
+      "or virtx oidc group set with --net",
+  }];
 }
 
 /** Names the scoped tokens that could attach any ISO in 0.2, and now need an offer. */
 export async function tokenAdvice(
-  { names, offers, vms }: ScopedUsers,
+  { names, offers, vms }: Omit<ScopedUsers, "ungranted">,
   files: Pick<Files, "names" | "directories">,
 ): Promise<readonly Problem[]> {
   const lost = (await findIsos(files, vms))

@@ -361,6 +361,8 @@ export interface VmBootOptions {
   readonly ignore_memory?: boolean | undefined;
   /** Whether the guest must not resume with more CPUs or memory than the definition, which quotas count. */
   readonly hasQuota?: boolean | undefined;
+  /** Whether it must not resume with a NIC that the definition lacks, and no grant was checked for. */
+  readonly hasGrant?: boolean | undefined;
 }
 
 export const BOOT_DEVICES = ["cdrom", "network"] as const;

@@ -2,9 +2,12 @@
 import { type Role, ROLES } from "../model/access/principal.ts";
 import { text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
+import { GRANT_RULE, parseGrant } from "../model/access/network_grant.ts";
+import { GROUP_NAME, GROUP_NAME_RULE } from "../model/network.ts";
 
 /** The most hosts in a scope. */
 const SCOPE_HOSTS_MAX = 64;
+const GRANTS_MAX = 64;
 const CERTIFICATE_MAX_CHARS = 16_384;
 
 const RoleSchema = z.enum(ROLES).openapi("Role", {
@@ -26,7 +29,7 @@ export const LimitsSchema = z.strictObject({
   vms: most("How many there are"),
   vcpus: most("Their virtual CPUs"),
   memory: most("Their memory, MiB"),
-  disk: most("The virtual size of their writable or managed disks, and what their snapshots hold, MiB"),
+  disk: most("The virtual size of their writable or managed disks, their snapshots and charged backups, MiB"),
 });
 
 const Scope = z.strictObject({
@@ -48,6 +51,19 @@ const Scope = z.strictObject({
   }),
   private: z.boolean().optional().openapi({
     description: "All other VMs are hidden from the user. Hosts up to 0.3 reject such a user",
+  }),
+  networks: z.array(z.string().refine((grant) => parseGrant(grant) !== undefined, GRANT_RULE)).max(GRANTS_MAX)
+    .readonly().optional().openapi({
+      description:
+        "What its VMs may be connected to, beside the managed networks whose `users` name it: lan, " +
+        "bridge=br0 (untagged), bridge=br0,vlan=20 or network=default. Without it, every bridge is allowed",
+    }),
+  firewalls: z.array(z.string().refine((name) => GROUP_NAME.test(name), GROUP_NAME_RULE)).max(GRANTS_MAX)
+    .readonly().optional().openapi({
+      description: "The firewall groups that its NICs may name. Without it, all",
+    }),
+  file_restore: z.boolean().optional().openapi({
+    description: "It may call BackupFileList and BackupFileGet for its backups",
   }),
 }).refine(
   ({ name, custom, hosts }) => name !== undefined || custom !== undefined || hosts !== undefined,

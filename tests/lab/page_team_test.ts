@@ -84,7 +84,7 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     await team.does("vm update shop --disk /vms/ds/data.qcow2,size=50MiB");
     await team.does("vm update shop --remove-disk /vms/ds/data.qcow2");
     await team.does("vm update shop --disk /vms/ds/data.qcow2,management=managed");
-    await team.isRefused("vm update shop --disk size=50MiB", /would have 250/);
+    await team.isRefused("vm update shop --disk size=50MiB", /50 MiB requested, 0 MiB of 200 MiB left/);
   });
 
   await step("a deleted VM comes back from the trash, and from a backup", async () => {
@@ -95,7 +95,7 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     assert.deepEqual((await lab.vm("shop")).def, def);
     await team.does("vm delete shop --storage --yes");
     await team.does("backup restore shop --name shop2 --host virt2");
-    await team.isRefused("trash restore shop", /other VMs have 200, and this one would have 200/);
+    await team.isRefused("trash restore shop", /200 MiB requested, 0 MiB of 200 MiB left/);
   });
 
   await step("the file that made a VM changes nothing, although it lacks the team's field", async () => {

@@ -154,7 +154,7 @@ Deno.test("three new hosts become a cluster by a command each, and nobody gets i
       assert.match(other.stderr, /your token is for the VMs with name ada\*/);
       const more = await virtx(..."vm create --name ada2 --memory 64MiB --disk size=1MiB".split(" "));
       assert.equal(more.code, 77, more.stderr);
-      assert.match(more.stderr, /at most 1 MiB of disks; its other VMs have 1, and this one would have 1/);
+      assert.match(more.stderr, /Disk quota exceeded: 1 MiB requested, 0 MiB of 1 MiB left/);
       await until("virt1 to hear of the VM, and of who made it", async () => {
         return / create +adas .* ada /.test(await must(first, "virtx", "operation", "list")) || undefined;
       }, TIMEOUT_MS);

@@ -202,7 +202,7 @@ Deno.test("a team moves in with only a scoped token", async (t) => {
       ${virtx} image add d d.vmdk
       ${virtx} vm import-ova in --host virt2 --cpu-model maximum --property password=sesame
       qemu-img compare d.raw /vms/ds/Mail-server/disk0.qcow2; truncate -s 199M big.raw`);
-    assert.match((await desk.sh(`${virtx} image add big big.raw`)).stderr, /at most 200 MiB/);
+    assert.match((await desk.sh(`${virtx} image add big big.raw`)).stderr, /of 200 MiB left/);
   });
 
   await t.step("the web UI uploads an ISO", async () => {

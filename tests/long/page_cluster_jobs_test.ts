@@ -290,6 +290,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
         custom: { name: "team", value: "blue" },
         hosts: [cluster.uuid(1)],
         limits: { vms: 3, memory: 2_048 },
+        networks: [],
       };
       assert.deepEqual(await scope(), expected);
 
@@ -323,7 +324,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       assert.deepEqual(await scope(), expected);
       await page.reload();
       const edit = await does("Edit blue", { "VM quota": "5", "Only on these hosts": "" }, "token-edit");
-      const edited = { custom: expected.custom, limits: { vms: 5, memory: 2_048 } };
+      const edited = { custom: expected.custom, limits: { vms: 5, memory: 2_048 }, networks: [] };
       assert.deepEqual(await scope(), edited);
       await replay(["token", "update", "blue", "--max-vcpus", "1"], edit);
       assert.deepEqual(await scope(), edited);

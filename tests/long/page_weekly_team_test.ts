@@ -94,7 +94,7 @@ Deno.test("an administrator gives teams their own space in the web UI", async (t
     await team.ui.look("team-home");
     assert.match(await cli.must(`${team.virtx} quota`), /Disk space +71 MiB of 100 MiB\n.*snapshots 31 MiB/);
     const refused = await cli.sh(`${team.virtx} snapshot create azure next --memory`);
-    assert.match(refused.stderr, /this snapshot would have 65; snapshots have 31/);
+    assert.match(refused.stderr, /65 MiB requested, 29 MiB of 100 MiB left .*snapshots 31 MiB/);
 
     await team.page.goto("/ui/vms");
     await rowOf(team.page, "azure").waitFor();

@@ -2,7 +2,7 @@
 import { VirtxError } from "../../model/error.ts";
 import { nameOf, type Principal, type Role, ROLES } from "../../model/access/principal.ts";
 import type { Exchange, Sender } from "./exchange.ts";
-import type { Access } from "./operation.ts";
+import type { Access, TeamAccess } from "./operation.ts";
 
 /** What hosts may do on their own behalf, beside the operations between hosts. Changes are for users. */
 const ROLE_OF_HOSTS: Role = "viewer";
@@ -12,7 +12,7 @@ const ROLE_OF_HOSTS: Role = "viewer";
  * @throws VirtxError unauthenticated, with the same message for all invalid credentials; role_required
  */
 export function authorize(
-  { access }: { readonly id: string; readonly access: Access },
+  { access, forTeams }: { readonly id: string; readonly access: Access; readonly forTeams?: TeamAccess },
   { principal, fromHost, connection }: Pick<Exchange, keyof Sender | "connection">,
 ): void {
   if (access === "public") return;
@@ -30,6 +30,10 @@ export function authorize(
   }
   const role = roleOf(principal);
   if (ROLES.indexOf(role) >= ROLES.indexOf(access)) return;
+  if (forTeams && principal.kind === "user" && role === "operator" && principal.scope) {
+    if (forTeams.admits(principal.scope)) return;
+    throw new VirtxError("role_required", `This request needs the admin role, or ${forTeams.needs}`);
+  }
   const who = `"${nameOf(principal)}" has the role ${role}`;
   throw new VirtxError("role_required", `This request needs the ${access} role, and ${who}`);
 }

@@ -68,6 +68,7 @@ export function describeOperation<Query extends z.ZodObject, Body extends z.ZodT
   return {
     operationId: id,
     "x-virtx-access": access,
+    ...operation.forTeams && { "x-virtx-teams": operation.forTeams.needs },
     method,
     path,
     tags: [tag],

@@ -111,6 +111,13 @@ export function hasQuota(exchange: Exchange): boolean {
   return (limits?.vcpus ?? limits?.memory) !== undefined || hostHeader(exchange, HEADERS.quota) !== null;
 }
 
+/** Likewise, whether the sender may only use the bridges that were granted. */
+export function hasGrant(exchange: Exchange): boolean {
+  const { principal } = exchange;
+  return principal?.kind === "user" && principal.scope?.networks !== undefined ||
+    hostHeader(exchange, HEADERS.grant) !== null;
+}
+
 /** Returns a header that only other hosts may set. Null if the request comes from anybody else. */
 export function hostHeader({ request, fromHost }: Exchange, name: string): string | null {
   return fromHost ? request.headers.get(name) : null;

@@ -3,9 +3,18 @@ import type { FenceDevice, PowerState } from "../../model/cluster/fence.ts";
 import type { HaEvent, OwnerPolicy } from "../../model/cluster/ha.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Forwarder } from "./forwarder.ts";
+import type { User } from "../../model/access/principal.ts";
 
 /** Who may use a managed network. */
 export interface NetworkPermissions {
+  /** The names of those that a user may connect VMs to. */
+  usableBy(user: User): Promise<readonly string[]>;
+  /**
+   * What a private user may use, or what applies to its VMs: `network:NAME`, `group:NAME`, `tag:NAME=VALUE`
+   * and `port-forward:NAME`.
+   */
+  visibleTo(user: User): Promise<ReadonlySet<string>>;
+  hasFirewall(group: string): Promise<boolean>;
   /** Undefined if there is no such network. `users` are patterns for the names of tokens and groups. */
   permissionsOf(
     network: string,

@@ -7,6 +7,7 @@ import type { VmCreateOptions, VmUpdateOptions } from "../../model/vm.ts";
 import type { Deprecation, Exchange } from "./exchange.ts";
 import type { FilterFields } from "../../wire/filter_body.ts";
 import type { TimeoutClass } from "./forwarder.ts";
+import type { VmScope } from "../../model/access/vm_scope.ts";
 
 /**
  * Who may call an operation: anybody, people with at least this role, or only other hosts of the
@@ -41,6 +42,7 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   /** The operationId, as in protocol.md §1. Users with a private scope need it in privacy/routes.ts. */
   readonly id: string;
   readonly access: Access;
+  readonly forTeams?: TeamAccess;
   readonly method: "get" | "post" | "put" | "delete";
   /** An OpenAPI path template. It can have one parameter: {uuid}, or {name} for what has no UUID. */
   readonly path: string;
@@ -85,8 +87,8 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly isFiltered?: boolean;
   /** Whether it starts a VM, which the limits of a token can prevent. */
   readonly starts?: boolean | ((input: Input<Query, Body>) => boolean);
-  /** Whether it takes space that no definition shows. A token with a limit of disk space must not do that. */
-  readonly takesSpace?: boolean;
+  /** Whether it makes a backup. Its body then gets what is left of a disk quota, as `quota`. */
+  readonly backsUp?: boolean;
   /** The snapshot that it takes of the VM in the path, which counts towards a disk quota. */
   readonly snapshot?: (input: Input<Query, Body>) => SnapshotOptions;
   /**
@@ -132,6 +134,13 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly timeoutClass?: TimeoutClass;
   /** Possible failures beside those that every operation has. */
   readonly failures?: readonly ErrorKind[];
+}
+
+/** Opens an operation for admins to some scoped operators. It cannot be forwarded, as scopes are not. */
+export interface TeamAccess {
+  readonly admits: (scope: VmScope) => boolean;
+  /** Such a scope in words. */
+  readonly needs: string;
 }
 
 /** See {@link Operation.data}. */

@@ -8,6 +8,12 @@ import type { Exchange } from "./exchange.ts";
 import { unlessUnsure, type Unsure } from "./unsure.ts";
 import { PRIVACY_RULES, type PrivacyRule } from "../privacy/routes.ts";
 import { type KnownVms, TeamView } from "../privacy/team_view.ts";
+import { NETWORK_RULES, type NetworkRule } from "../privacy/network_routes.ts";
+import { NetworkView } from "../privacy/network_view.ts";
+import type { NetworkPermissions } from "./feature_ports.ts";
+import { onStorage } from "./on_storage.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import type { User } from "../../model/access/principal.ts";
 
 /**
  * The one place that hides other VMs from users with a private scope. It wraps everything else that a request
@@ -16,10 +22,21 @@ import { type KnownVms, TeamView } from "../privacy/team_view.ts";
 export class PrivacyGuard {
   readonly #inventory: KnownVms;
   readonly #unsure: Unsure;
+  readonly #networks: NetworkPermissions | undefined;
+  readonly #storage: Responsive;
 
-  constructor(o: { readonly inventory: KnownVms; readonly unsure: Unsure }) {
+  constructor(
+    o: {
+      readonly inventory: KnownVms;
+      readonly unsure: Unsure;
+      readonly networks?: NetworkPermissions | undefined;
+      readonly storage?: Responsive | undefined;
+    },
+  ) {
     this.#inventory = o.inventory;
     this.#unsure = o.unsure;
+    this.#networks = o.networks;
+    this.#storage = o.storage ?? ALWAYS_RESPONSIVE;
   }
 
   /**
@@ -28,7 +45,11 @@ export class PrivacyGuard {
    */
   answer(
     operation: { readonly id: string; readonly access: string },
-    { uuid, exchange }: { readonly uuid: string; readonly exchange: Exchange },
+    { uuid, name = "", exchange }: {
+      readonly uuid: string;
+      readonly name?: string;
+      readonly exchange: Exchange;
+    },
     handler: () => Response | Promise<Response>,
   ): Response | Promise<Response> {
     const view = TeamView.of(exchange.principal, this.#inventory);
@@ -38,7 +59,34 @@ export class PrivacyGuard {
     if (rule.needsOwnVm && !view.hasVm(uuid)) {
       throw unlessUnsure(unknownVm(uuid, "find"), this.#unsure, exchange.principal);
     }
-    return answerFiltered(rule, view, exchange, handler);
+    const networkRule = NETWORK_RULES[operation.id];
+    if (!networkRule || exchange.principal?.kind !== "user") {
+      return answerFiltered(rule, view, exchange, handler);
+    }
+    return this.#combined(rule, networkRule, exchange.principal, name).then((both) =>
+      answerFiltered(both, view, exchange, handler)
+    );
+  }
+
+  /** @throws VirtxError not_found: the path names a hidden network or group */
+  async #combined(
+    rule: PrivacyRule,
+    { names, json }: NetworkRule,
+    user: User,
+    name: string,
+  ): Promise<PrivacyRule> {
+    const visible = await onStorage(
+      this.#storage,
+      "reach the networks",
+      async () => await this.#networks?.visibleTo(user),
+    );
+    const networks = new NetworkView(user, visible ?? new Set());
+    if (names) networks.require(names, name);
+    if (!json) return rule;
+    return {
+      ...rule,
+      json: (answer, view) => json((rule.json?.(answer, view) ?? answer) as never, networks),
+    };
   }
 }
 

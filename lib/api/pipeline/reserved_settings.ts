@@ -16,5 +16,6 @@ export function requireReservedKept(request: Vmdef, before: Vmdef | undefined): 
   );
   if (changed.length === 0) return;
   const why = `a scoped token cannot change ${changed.join(" or ")}, because that affects other VMs`;
-  throw new VirtxError("denied", `This is not allowed: ${why}`);
+  const advice = changed.includes("cloud_init_secret") ? "; set a password or user-data instead" : "";
+  throw new VirtxError("denied", `This is not allowed: ${why}${advice}`);
 }

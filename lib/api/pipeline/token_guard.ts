@@ -3,14 +3,11 @@ import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { addWarning } from "../../http/warning.ts";
 import type { CompatVersion } from "../../model/compat.ts";
-import { staticAddresses } from "../../model/definition/cloud_init.ts";
 import { isHostFile } from "../../model/storage/disk_ref.ts";
 import { parseBackupId } from "../../model/storage/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { imagePart, ISO_ROOT, isoNameIn } from "../../model/storage/image.ts";
-import { withKeptSettings } from "../../model/definition/settings.ts";
-import { networkOf } from "../../model/network.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { User } from "../../model/access/principal.ts";
 import {
@@ -23,12 +20,10 @@ import {
   type Vmdef,
 } from "../../model/vm.ts";
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
-import { managedNic } from "../../host/nics.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { planUndo } from "../../vm/changes/undo_plan.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
 import { replacedIn } from "./dry_run.ts";
-import type { NetworkPermissions } from "./feature_ports.ts";
 import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
@@ -36,7 +31,6 @@ import type { SnapshotReader } from "./snapshot_space.ts";
 import { type DefinedVm, type QuotaHolder, type QuotaUse, TokenLimits } from "./token_limits.ts";
 import {
   definitionIn,
-  isGivenTo,
   isVisible,
   type KnownObjects,
   outOfScope,
@@ -46,6 +40,7 @@ import {
 } from "./token_scope.ts";
 import { inOva, isEnvironmentFile, isImportedCd, isImportedFile } from "../../model/storage/ova.ts";
 import { uploadsOf } from "../../storage/images/uploads.ts";
+import type { NetworkGrants } from "./network_grants.ts";
 
 /** Dependencies of {@link TokenGuard}. */
 export interface TokenGuardOptions extends KnownObjects {
@@ -55,7 +50,7 @@ export interface TokenGuardOptions extends KnownObjects {
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
-  readonly networks?: NetworkPermissions | undefined;
+  readonly grants: NetworkGrants;
   readonly countsSnapshots: (holder: QuotaHolder) => boolean;
   /**
    * With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. With
@@ -93,6 +88,8 @@ export class TokenGuard {
         : options.countsSnapshots,
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
       transferred: async (user) => await this.#ask((data) => data.transferred(user)) ?? new Map(),
+      backupsMiB: async (scope) =>
+        await this.#ask((data) => data.backupsMiB(scope, (vm) => options.inventory.vm(vm))) ?? 0,
       ownedDisks: async (scope) =>
         await this.#ask((data) =>
           data.disks((owner) => isInScope(options.inventory.vm(owner.vm) ?? owner, scope))
@@ -220,7 +217,7 @@ export class TokenGuard {
     const from = clone_of ? this.#own(scope, inventory.vm(clone_of)) : vm;
     const before = from && await definitionOf(from);
     requireReservedKept(def, before);
-    await this.#checkNetworks(user, def, vm && before);
+    await this.#o.grants.check(user, def, vm && before, clone_of ? before : undefined);
     const had = before ? allDisks(before) : [];
     // Logs and records of a deleted VM are found by its UUID.
     if (ova && revived) {
@@ -240,39 +237,6 @@ export class TokenGuard {
     });
     const sizes = await this.#checkDisks(scope, attached, host || from?.host || hostUuid);
     return { uuid: replaces ?? uuid, def, sizes, isSuccessor: replaces !== undefined };
-  }
-
-  /** A VM may keep the NICs that an administrator has given it, with their addresses. */
-  async #checkNetworks(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
-    const { nets, cloud_init } = def;
-    const { networks, storage = ALWAYS_RESPONSIVE } = this.#o;
-    const wish = (settings: Vmdef["cloud_init"]): string => staticAddresses(settings).join();
-    const isReaddressed = wish(cloud_init ?? before?.cloud_init) !==
-      (nets[0]?.mac === before?.nets[0]?.mac ? wish(before?.cloud_init) : "");
-    for (const [at, net] of nets.entries()) {
-      const name = networkOf(net),
-        old = before?.nets.find((one) => one.mac === net.mac && networkOf(one) === name);
-      const added = net.extra_ips?.filter((ip) => !old?.extra_ips?.includes(ip)) ?? [];
-      const isKept = old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed);
-      if (!name || isKept && added.length === 0) continue;
-      const network = networks &&
-        await onStorage(storage, "check what your token may use", () => networks.permissionsOf(name));
-      if (!network || !isGivenTo(user, network.users)) {
-        const why =
-          "is not given to your token; an administrator can do that with virtx network update --user";
-        throw new VirtxError("denied", `This is not allowed: network "${name}" ${why}`);
-      }
-      // The rest of the subnet belongs to other machines.
-      const nic = isKept ? undefined : managedNic(withKeptSettings(def, before), at);
-      const ip = [nic?.ip, ...added, ...nic?.guest_ips?.filter((one) => network.assigns(one)) ?? []]
-        .find((one) => one && !network.allowsAddress(one));
-      if (ip) {
-        throw new VirtxError(
-          "denied",
-          `This is not allowed: ${ip} is outside the range of network "${name}"`,
-        );
-      }
-    }
   }
 
   /** Also for restored CDs: the name of a deleted image may be somebody else's by now. */
@@ -354,7 +318,7 @@ export class TokenGuard {
     if (entry?.def === undefined) return undefined;
     if (name !== undefined) this.#own(scope, { ...entry.def, name, host });
     await this.#checkImages(user, allDisks(entry.def));
-    await this.#checkNetworks(user, entry.def);
+    await this.#o.grants.check(user, entry.def);
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);

@@ -25,9 +25,12 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
 import { type SnapshotReader, SnapshotSpace } from "./snapshot_space.ts";
+import { quotaExceeded } from "../../model/access/quota_error.ts";
+import { withBody } from "./token_scope.ts";
 
 /** How many definitions are read at a time. */
 const CONCURRENCY = 16;
+const FILES = "images and uploads";
 
 type Amounts = Required<{ readonly [What in keyof VmAmounts]: number }>;
 const NOTHING: Amounts = { vms: 0, vcpus: 0, memory: 0, disk: 0 };
@@ -47,6 +50,8 @@ export interface TokenLimitsOptions {
   readonly sizeMiB: (path: string) => Promise<number>;
   /** A user's uploaded files by path, and images by name, in MiB. */
   readonly transferred: (user: string) => Promise<ReadonlyMap<string, number>>;
+  /** The size of the backups that were charged to a scope. */
+  readonly backupsMiB: (scope: VmScope) => Promise<number>;
   /** The disks that VMs of the scope have left behind. Some may be attached again. */
   readonly ownedDisks: (
     scope: VmScope,
@@ -106,6 +111,8 @@ export class TokenLimits {
   /** So do snapshots that are being taken. */
   readonly #snapshotting = new Set<{ readonly vm: VmEntry; readonly sizeMiB: number }>();
   readonly #snapshots: SnapshotSpace;
+  /** Their last measured size, by the limits of a scope. */
+  readonly #backups = new WeakMap<VmAmounts, number>();
   /** An entry is replaced when the definition of its VM changes. */
   readonly #definitions = new WeakMap<VmEntry, Vmdef>();
   /** Only CDs and shared read-only disks are free. */
@@ -130,13 +137,14 @@ export class TokenLimits {
       memory: sum(vms.values().map((vm) => vm.memory ?? 0)),
     };
     if (scope.limits?.disk === undefined) return { used };
-    const { disks, snapshots, unmeasured } = await this.#space(scope, false);
+    const { disks, snapshots, backups, unmeasured } = await this.#space(scope, false);
     const images = user === undefined ? 0 : await this.#storedMiB(user, {});
     return {
-      used: { ...used, disk: disks + snapshots + images },
+      used: { ...used, disk: disks + snapshots + backups + images },
       space: {
         disks,
         snapshots,
+        ...backups > 0 && { backups },
         images,
         unmeasured,
         ...scope.ignoresSnapshots && { ignoressnapshots: true },
@@ -154,12 +162,11 @@ export class TokenLimits {
     handler: OperationHandler<Query, Body>,
     defined: DefinedVm | undefined,
   ): Response | Promise<Response> {
-    const { starts = false, takesSpace = false, snapshot, transfer } = operation;
+    const { starts = false, backsUp = false, snapshot, transfer } = operation;
     const { uuid, body, exchange: { principal: user } } = input;
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const { name } = user;
     const scope = this.#scopeOf(user);
-    if (takesSpace && scope.limits?.disk !== undefined) throw uncounted("this");
     if (typeof starts === "function" ? starts(input) : starts) {
       return this.#require(scope, { user: name, uuid })
         .then(() => this.answer({ ...operation, starts: false }, input, handler, defined));
@@ -171,6 +178,12 @@ export class TokenLimits {
         throw uncounted("a snapshot", this.#o.countsSnapshots ? remedy : "");
       }
       if (snapshot) return this.#snapshot(scope, name, uuid, snapshot(input), () => handler(input));
+      if (backsUp) {
+        // Only the VM's host can tell how large the backup will be.
+        return this.#requireSpace(scope, name, 1).then((quota) =>
+          handler(withBody(input, (sent) => ({ ...Object(sent), quota })))
+        );
+      }
       if (moved.upload || moved.addsImage) {
         return this.#store(scope, name, moved, (quotaMiB) => handler({ ...input, quotaMiB }));
       }
@@ -221,21 +234,12 @@ export class TokenLimits {
     moved: Transfer,
     answer: (quotaMiB: number) => Response | Promise<Response>,
   ): Promise<Response> {
-    const { disk = Infinity } = scope.limits ?? {}, { upload } = moved;
+    const { upload } = moved;
     const file = { user, path: upload?.path ?? "", sizeMiB: Math.ceil((upload?.bytes || 1) / 2 ** 20) };
     const left = await this.#turns.run(user, async () => {
-      // An upload has many parts, and each would ask the hosts of all VMs.
-      const { disks, snapshots } = await this.#space(scope, upload !== undefined);
-      const used = disks + snapshots;
-      const stored = await this.#storedMiB(user, moved);
-      if (used + stored + file.sizeMiB > disk) {
-        const why = `your token is for at most ${disk} ${LIMITED.disk}; its disks have ${disks}` +
-          (upload ? `, and this file has ${file.sizeMiB}` : "") + snapshotText(snapshots) +
-          storedText(stored);
-        throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
-      }
+      const left = await this.#requireSpace(scope, user, file.sizeMiB, moved);
       this.#arriving.add(file);
-      return disk - used - stored;
+      return left;
     });
     try {
       return await answer(left);
@@ -252,18 +256,17 @@ export class TokenLimits {
     options: SnapshotOptions,
     answer: () => Response | Promise<Response>,
   ): Promise<Response> {
-    const { disk = Infinity } = scope.limits ?? {};
     const taking = await this.#turns.run(user, async () => {
-      const { definitions, disks, snapshots } = await this.#space(scope, false);
+      const { definitions, disks, snapshots, backups } = await this.#space(scope, false);
       const [vm, def] = definitions.entries().find(([vm]) => vm.uuid === uuid) ?? [];
       if (!vm || !def) throw unknownVm(uuid, "take a snapshot of");
       const added = { vm, sizeMiB: await this.#snapshots.next(vm, def, options) };
-      const stored = await this.#storedMiB(user, {});
-      if (disks + snapshots + stored + added.sizeMiB > disk) {
-        const why = `your token is for at most ${disk} ${LIMITED.disk}; its disks have ${disks}, and this ` +
-          `snapshot would have ${added.sizeMiB}${snapshotText(snapshots)}${storedText(stored)}`;
-        throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
-      }
+      requireRoom(scope, added.sizeMiB, {
+        disks,
+        snapshots,
+        backups,
+        [FILES]: await this.#storedMiB(user, {}),
+      });
       this.#snapshotting.add(added);
       return added;
     });
@@ -274,7 +277,26 @@ export class TokenLimits {
     }
   }
 
-  /** The MiB of a scope's disks, attached or not, and of their snapshots. */
+  /** Returns the MiB that are left of the disk quota. @throws VirtxError limit_exceeded */
+  async #requireSpace(scope: LimitedScope, user: string, mib: number, moved: Transfer = {}): Promise<number> {
+    // An upload has many parts, and each would ask the hosts of all VMs.
+    const { disks, snapshots, backups } = await this.#space(scope, moved.upload !== undefined);
+    return requireRoom(scope, mib, {
+      disks,
+      snapshots,
+      backups,
+      [FILES]: await this.#storedMiB(user, moved),
+    });
+  }
+
+  async #backupsMiB(scope: LimitedScope, mayBeOld: boolean): Promise<number> {
+    const { limits = {} } = scope;
+    const sizeMiB = (mayBeOld ? this.#backups.get(limits) : undefined) ?? await this.#o.backupsMiB(scope);
+    this.#backups.set(limits, sizeMiB);
+    return sizeMiB;
+  }
+
+  /** The MiB of a scope's disks, attached or not, and of their snapshots and backups. */
   async #space(scope: LimitedScope, mayBeOld: boolean) {
     const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
     const sizes = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
@@ -285,6 +307,7 @@ export class TokenLimits {
     return {
       definitions,
       disks: sum(sizes.values()),
+      backups: await this.#backupsMiB(scope, mayBeOld),
       ...await this.#snapshotsOf(scope, definitions, mayBeOld),
     };
   }
@@ -356,7 +379,7 @@ export class TokenLimits {
     const rule = definition && !isRestored ? backupRuleOf(definition.custom) : undefined;
     const ruleBefore = changed && backupRuleOf(definitions.get(changed)?.custom ?? []);
     if (limits.disk !== undefined && rule !== undefined && !isDeepStrictEqual(rule, ruleBefore)) {
-      throw uncounted("scheduled backups");
+      throw uncounted("scheduled backups", "; back up on demand, or ask an administrator for a backup job");
     }
     const before = changed ? has(changed) : NOTHING;
     const after = definition
@@ -369,7 +392,9 @@ export class TokenLimits {
     // A VM that is off now may be starting, so only a request that needs it to be off is safe.
     if (isLive && kept !== undefined) {
       const why =
-        `your token has a limit of ${LIMITED[kept]}, so a VM can only shrink while it is off, without ` +
+        `your token has a ${
+          kept === "memory" ? kept : "vCPU"
+        } quota, so a VM can only shrink while it is off, without ` +
         "--apply";
       throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
     }
@@ -380,7 +405,7 @@ export class TokenLimits {
       others.set(vm, largest(open.after, others.get(vm) ?? NOTHING));
     }
     others.delete(uuid);
-    // Detached disks, snapshots, images and uploads keep their space, but never prevent a start.
+    // Detached disks, snapshots, backups, images and uploads keep their space, but never prevent a start.
     const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
     const stored = definition && limits.disk !== undefined ? await this.#storedMiB(user, moved) : 0;
     const { snapshots } = definition && limits.disk !== undefined
@@ -395,18 +420,22 @@ export class TokenLimits {
       deletestorage,
     );
     for (const what of AMOUNTS) {
-      const [left, leftBefore, files, frozen] = what === "disk"
-        ? [detached.after, detached.before, stored, snapshots + snapshotsMiB]
-        : [0, 0, 0, 0];
-      const limit = limits[what] ?? Infinity;
-      const used = others.values().reduce((sum, amounts) => sum + amounts[what], 0);
-      const addsNothing = definition !== undefined && after[what] + left <= before[what] + leftBefore;
-      if (used + left + files + frozen + after[what] <= limit || addsNothing) continue;
-      const unit = LIMITED[what];
-      const why = `your token is for at most ${limit} ${unit}; its other VMs have ${used}, and this one ` +
-        `${definition ? "would have" : "has"} ${after[what]}` +
-        (left > 0 ? `; detached disks have ${left}` : "") + snapshotText(frozen) + storedText(files);
-      throw new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
+      const limit = limits[what];
+      const isDisk = what === "disk";
+      const requested = after[what] - before[what] +
+        (isDisk ? detached.after - detached.before + snapshotsMiB : 0);
+      if (limit === undefined || definition && requested <= 0) continue;
+      const ofVms = before[what] + sum(others.values().map((amounts) => amounts[what]));
+      if (isDisk) {
+        const backups = definition ? await this.#backupsMiB(scope, false) : 0;
+        requireRoom(scope, requested, {
+          "disks": ofVms,
+          "detached disks": detached.before,
+          snapshots,
+          backups,
+          [FILES]: stored,
+        });
+      } else if (ofVms + requested > limit) throw quotaExceeded(what, { limit, requested, used: { ofVms } });
     }
     return after;
   }
@@ -476,16 +505,20 @@ function sum(sizes: IteratorObject<number>): number {
   return sizes.reduce((total, size) => total + size, 0);
 }
 
-function snapshotText(sizeMiB: number): string {
-  return sizeMiB > 0 ? `; snapshots have ${sizeMiB}` : "";
-}
-
-function storedText(sizeMiB: number): string {
-  return sizeMiB > 0 ? `; your images and uploads have ${sizeMiB} (virtx image prune deletes uploads)` : "";
+/** Returns the MiB that are left of the disk quota before a request. @throws VirtxError limit_exceeded */
+function requireRoom({ limits }: VmScope, requested: number, used: Readonly<Record<string, number>>): number {
+  const limit = limits?.disk ?? Infinity;
+  const left = limit - sum(Object.values(used).values());
+  if (requested <= left) return left;
+  throw quotaExceeded(
+    "disk",
+    { limit, requested, used },
+    used[FILES] ? "; virtx image prune deletes uploads" : "",
+  );
 }
 
 function uncounted(what: string, remedy = ""): VirtxError {
-  const why = `your token has a limit of disk space, and ${what} would not count for it${remedy}`;
+  const why = `your token has a disk quota, and ${what} would not count towards it${remedy}`;
   return new VirtxError("limit_exceeded", `This is not allowed: ${why}`);
 }
 

@@ -3,8 +3,7 @@ import type * as z from "zod";
 import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../http/body.ts";
 import { VirtxError } from "../../model/error.ts";
-import type { User } from "../../model/access/principal.ts";
-import { matchesPattern, readableScopeText, type VmScope } from "../../model/access/vm_scope.ts";
+import { scopeText, selectionOf, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 
@@ -21,7 +20,7 @@ export interface KnownObjects {
 
 /** The refusal of an operation on something that a token is not for. */
 export function outOfScope(scope: VmScope, { inventory }: KnownObjects): VirtxError {
-  const limits = readableScopeText(scope, (host) => inventory.host(host)?.def.name);
+  const limits = scopeText(selectionOf(scope), (host) => inventory.host(host)?.def.name);
   return new VirtxError("denied", `This is not allowed here: your token is for the VMs with ${limits}`);
 }
 
@@ -60,7 +59,7 @@ export function withBody<Query extends z.ZodObject, Body extends z.ZodType>(
   changed: (body: unknown) => z.output<Body>,
 ): Input<Query, Body> {
   // The bytes are what another host gets.
-  const sent = JSON.stringify(changed(JSON.parse(new TextDecoder().decode(input.bytes))));
+  const sent = JSON.stringify(changed(JSON.parse(new TextDecoder().decode(input.bytes).trim() || "null")));
   return { ...input, body: changed(input.body), bytes: new TextEncoder().encode(sent) };
 }
 
@@ -81,13 +80,6 @@ export function isVisible<Query extends z.ZodObject, Body extends z.ZodType>(
   if (namedHost === undefined) return isOfVm || isOfHost || isFiltered;
   const named = namedHost(input);
   return named !== undefined && hosts.includes(named || hostUuid);
-}
-
-/** Whether a network's `users` include this one. */
-export function isGivenTo(user: User, patterns: readonly string[]): boolean {
-  // Users may choose their own names at an identity provider.
-  const who = user.group === undefined ? user.name : `group:${user.group}`;
-  return patterns.some((pattern) => matchesPattern(who, pattern));
 }
 
 /** The definition in the body of VmCreate and VmUpdate, which was checked before. */

@@ -7,7 +7,7 @@ import type { Principal } from "../../model/access/principal.ts";
 import type { EditGuard } from "../../model/dry_run.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
 import { actionOf } from "./action.ts";
-import { hasQuota, hostHeader } from "./exchange.ts";
+import { hasGrant, hasQuota, hostHeader } from "./exchange.ts";
 import { editGuard, type GuardedKind, readIfMatch } from "./if_match.ts";
 import type { Input } from "./operation.ts";
 import type { Described } from "./purpose.ts";
@@ -34,6 +34,8 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
   readonly principal: Principal | undefined;
   /** Whether that token has a limit of vCPUs or memory. */
   readonly hasQuota: boolean;
+  /** Whether it may only use the bridges that were granted. */
+  readonly hasGrant: boolean;
   /** The address of the client, or undefined on a unix socket. */
   readonly client: string | undefined;
   /** From If-Match. */
@@ -55,6 +57,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
     ...parsed,
     principal: exchange.principal,
     hasQuota: hasQuota(exchange),
+    hasGrant: hasGrant(exchange),
     client: exchange.connection.client(),
     precondition,
     guardOf: (kind) => editGuard(kind, precondition, exchange),

@@ -53,9 +53,9 @@ const CONFINED = `
   VmCreate VmLaunch VmBatch BatchControl VmImportOva OvaGet OperationCancel TrashRestore TrashUndo
   UploadGet UploadPut UploadDelete UploadPrune ImageAdd ImageDelete StackLock StackLockRenew StackUnlock
   BackupVerify BackupExtents BackupTest BackupScreenshot BackupConfig BackupData BackupRestore
-  PortForwardCreate PortForwardSet PortForwardDelete`;
+  PortForwardCreate PortForwardSet PortForwardDelete BackupDelete BackupFold`;
 
-/** Their answers have no VMs, except in totals and messages. */
+/** Their answers have no VMs, except in totals and messages. See also network_routes.ts. */
 const WITHOUT_VMS = `
   Ready Whoami QuotaGet SessionBegin SessionLink DefaultsGet LaunchChoicesGet ScheduleRuns StackMemberList
   HostList HostGet HostSamples HostNetworks HostMappingList HostSettingsList HaHostGet PrometheusTargets
@@ -116,7 +116,7 @@ const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
     ...status,
     nics: status.nics.filter(({ vm }) => view.hasVm(vm)),
   }),
-  ImageList: ({ items }: ImageList) => ({ items: items.map(withoutSourceVm) }),
+  ImageList: ({ items }: ImageList, view) => ({ items: items.map((image) => withoutSourceVm(image, view)) }),
   StorageList(list: PoolList, view) {
     const shown = (pools: readonly Pool[] = []): readonly Pool[] =>
       pools.map((pool) => ownPart(pool, view)).filter(isPoolOrOwnLun);
@@ -144,6 +144,8 @@ export const PRIVACY_RULES: ReadonlyMap<string, PrivacyRule> = new Map<string, P
   ...each(BY_HANDLER, { isFilteredByHandler: true }),
   ...Object.entries(FILTERS).map(([id, json]) => [id, { json }] as const),
   ["Metrics", { text: ownSeries }],
+  // The names of a guest's files must not be taken for messages.
+  ...each("BackupFileList BackupFileGet", { isFilteredByHandler: true }),
 ]);
 
 function each(ids: string, rule: PrivacyRule): readonly (readonly [string, PrivacyRule])[] {
@@ -172,7 +174,7 @@ function isPoolOrOwnLun({ kind, vms }: Pool): boolean {
 }
 
 /** A template is for everybody, but records the VM that it was made from. */
-function withoutSourceVm(image: Image): Image {
+function withoutSourceVm(image: Image, view: TeamView): Image {
   const { name, vmdef } = image;
   if (vmdef === undefined) return image;
   const renamed = (disk: Disk, at: number): Disk =>
@@ -185,6 +187,7 @@ function withoutSourceVm(image: Image): Image {
     vmdef: {
       ...vmdef,
       name,
+      custom: vmdef.custom.filter((tag) => !view.isOthersTag(tag)),
       osdisk: renamed(vmdef.osdisk, 0),
       disks: vmdef.disks.map((disk, at) => renamed(disk, at + 1)),
       nets: vmdef.nets.map((net) => ({ ...net, mac: "", ip: undefined, extra_ips: undefined })),

@@ -3,6 +3,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { type Principal, privateScope } from "../../model/access/principal.ts";
 import { isInScope, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
 import { isUuid } from "../../model/uuid.ts";
+import type { CustomField } from "../../model/vm.ts";
 
 /** What a view reads of the inventory. */
 export type KnownVms = Pick<Inventory, "vm" | "vms" | "hosts">;
@@ -17,7 +18,7 @@ const UUIDS = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 /** Such a word is hardly English or a number, so it is taken for a name wherever it stands. */
 const LIKE_A_NAME = /[a-z].*[\d_.-]|[\d_.-].*[a-z]/i;
 /** These follow "VM" in ordinary sentences. A VM of such a name must not hide them from others. */
-const AFTER_VM = /^(is|has|was|can|cannot|must|does|would|with|and|or|of|in|on|to|that)$/;
+const AFTER_VM = /^(is|has|was|can|cannot|must|does|would|with|and|or|of|in|on|to|that|quota)$/;
 
 /** What a user with a private scope may see. It caches names, so it serves one request or event. */
 export class TeamView {
@@ -43,6 +44,11 @@ export class TeamView {
   hasVm(uuid: string | undefined, recorded?: Scoped): boolean {
     const vm = this.#inventory.vm(uuid ?? "") ?? recorded;
     return vm !== undefined && isInScope(vm, this.#scope);
+  }
+
+  /** Whether a tag marks the VMs of another team. */
+  isOthersTag({ name, value }: CustomField): boolean {
+    return name === this.#scope.custom?.name && value !== this.#scope.custom.value;
   }
 
   /** An operation belongs to its VM. Before and after that exists, it belongs to the user who began it. */

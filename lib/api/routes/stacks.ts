@@ -2,7 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { nameOf, type Principal } from "../../model/access/principal.ts";
-import { isInScope, scopeText, type VmScope } from "../../model/access/vm_scope.ts";
+import { isInScope, scopeText, selectionOf, type VmScope } from "../../model/access/vm_scope.ts";
 import type { StackMembers } from "../../model/api.gen.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -154,7 +154,7 @@ function lockNames(
   { query: { stack = "" }, exchange }: Input<typeof LockQuery, z.ZodType>,
 ): readonly string[] {
   const scope = scopeOf(exchange.principal);
-  return scope ? [`${stack} ${scopeText({ ...scope, limits: {} })}`, stack] : [stack];
+  return scope ? [`${stack} ${scopeText(selectionOf(scope))}`, stack] : [stack];
 }
 
 function scopeOf(principal: Principal | undefined): VmScope | undefined {

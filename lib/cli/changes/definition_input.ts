@@ -33,6 +33,13 @@ export async function definitionFlags(
     {
       ...await withUserDataRead(plainFlags(input), context),
       cloudInit: await cloudInitFlags(input, context, old),
+      ...input.flag("password-file") &&
+        {
+          password: (await readText(input.string("password-file"), { flag: "--password-file" })).replace(
+            /\r?\n$/,
+            "",
+          ),
+        },
     },
     context.cluster,
   );

@@ -96,6 +96,7 @@ export function plainFlags(input: Input): DefinitionFlags {
     secureBoot: pairedSwitch(input, "secure-boot"),
     networkBoot: input.string("network-boot"),
     hardware: hardwareFlags(input),
+    ...given({ password: input.string("password-file") }),
     image: input.string("image"),
     custom: [...input.strings("custom"), ...fields],
     customFlags: names.length > 0

@@ -5,6 +5,7 @@ import type { VmScope } from "../../model/access/vm_scope.ts";
 import type { Input } from "../core/input.ts";
 import { sizeOf } from "../output/units.ts";
 import { parseSelector } from "./selector.ts";
+import { GRANT_RULE, parseGrant } from "../../model/access/network_grant.ts";
 
 /** The scope and quotas of a token or a group. @throws VirtxError invalid; no_such_host */
 export async function scopeIn(given: Input, cluster: Cluster): Promise<VmScope | undefined> {
@@ -21,6 +22,9 @@ export async function scopeIn(given: Input, cluster: Cluster): Promise<VmScope |
     hosts: refs.length > 0 ? (await cluster.findHosts(refs, known)).map(({ uuid }) => uuid) : undefined,
     limits: limitsIn(input),
     private: input.flag("private") || undefined,
+    networks: listIn(input, "net")?.map(grantIn),
+    firewalls: listIn(input, "firewall"),
+    file_restore: input.flag("file-restore") ? input.string("file-restore") === "yes" : undefined,
   };
   return Object.values(scope).every((part) => part === undefined) ? undefined : scope;
 }
@@ -42,6 +46,17 @@ function numberIn(input: Input, flag: string): number | undefined {
   if (text === undefined) return undefined;
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw new VirtxError("invalid", `--${flag} must be a number, not ${JSON.stringify(text)}`);
+}
+
+function listIn(input: Input, flag: string): readonly string[] | undefined {
+  return input.flag(flag) ? [...new Set(input.strings(flag))].filter((one) => one !== "none") : undefined;
+}
+
+/** @throws VirtxError invalid */
+function grantIn(text: string): string {
+  const grant = text.replace(/^managed=/, "");
+  if (parseGrant(grant)) return grant;
+  throw new VirtxError("invalid", `--net ${GRANT_RULE}, not ${JSON.stringify(text)}`);
 }
 
 /** Turns --selector into the flags that it stands for. */

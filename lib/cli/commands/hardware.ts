@@ -56,6 +56,12 @@ export const MACHINE_FLAGS: readonly Flag[] = [
   },
   { name: "cloud-init-secret", value: "<name>", summary: "cloud-init: a secret (secret set), or none" },
   {
+    name: "password-file",
+    value: "<file>",
+    kind: "file",
+    summary: "cloud-init: the user's password, stored as its user-data; - for standard input",
+  },
+  {
     name: "user-data",
     value: "<file>",
     kind: "file",

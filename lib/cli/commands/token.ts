@@ -27,13 +27,32 @@ export const SCOPE_FLAGS: readonly Flag[] = [
     summary: "Restrict it to one host: other hosts' resources cannot be seen or changed; also for viewers",
   },
   { name: "private", summary: "Hide all VMs outside its scope; also for viewers" },
+  {
+    name: "net",
+    alias: "network",
+    value: "<network>",
+    repeat: true,
+    summary: "Grant a network, and deny all other bridges: lan, bridge=br0[,vlan=20], or none",
+  },
+  {
+    name: "firewall",
+    value: "<group>",
+    repeat: true,
+    summary: "Its NICs may only name these firewall groups, or none",
+  },
+  {
+    name: "file-restore",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Let it read single files in its backups; libguestfs opens them as root",
+  },
   { name: "max-vms", value: "<number>", summary: "Quota: number of VMs in its scope" },
   { name: "max-vcpus", value: "<number>", summary: "Quota: total vCPUs of these VMs" },
   { name: "max-memory", value: "<size>", summary: "Quota: total memory, such as 64GiB" },
   {
     name: "max-disk",
     value: "<size>",
-    summary: "Quota: total size of writable disks and snapshots, such as 2TiB",
+    summary: "Quota: total size of writable disks, snapshots and its own backups, such as 2TiB",
   },
 ];
 
@@ -81,7 +100,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
         summary: "For a team with a quota",
       },
       {
-        command: "virtx token create red --role operator --tag team=red --private",
+        command: "virtx token create red --role operator --tag team=red --private --net bridge=br1",
         summary: "For a team that sees only its own VMs",
       },
       {

@@ -19,7 +19,7 @@ import {
 } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
 import { readChoices } from "./choices.ts";
-import { unlessEmpty } from "../../model/definition/cloud_init.ts";
+import { passwordDocument, unlessEmpty } from "../../model/definition/cloud_init.ts";
 import { DEFAULT_CPUS, defaultTopology, readCpus } from "./cpus.ts";
 import {
   completeDisk,
@@ -78,6 +78,8 @@ export interface DefinitionFlags {
   /** The fields that change. An empty one is removed. */
   readonly cloudInit?: CloudInit | undefined;
   readonly hardware?: HardwareFlags | undefined;
+  /** The content of --password-file. */
+  readonly password?: string | undefined;
   /** The name of the image for the first --disk. */
   readonly image?: string | undefined;
   /** The sizes of the images in MiB, if a flag names one. */
@@ -214,11 +216,27 @@ class FlagReader {
       ...given({ cloud_init: unlessEmpty(normaliseCloudInit({ ...this.#base?.cloud_init, ...cloudInit })) }),
       ...(description && { description }),
       ...hardware,
+      ...this.#password(hardware.user_data),
       custom: this.#custom(),
     };
     const isOwn = (vlan: number | undefined) => vlan !== undefined && vlan !== def.vlanid;
     const nets = def.nets.map(({ vlan, ...net }) => isOwn(vlan) ? { ...net, vlan } : net);
     return withBootOrder({ ...def, nets }, this.#bootOrder(def));
+  }
+
+  /** As user-data it is kept secret, and belongs to the VM, so that teams can set it too. */
+  #password(userData: string | undefined): Pick<Vmdef, "user_data"> {
+    const { password, hardware } = this.#flags;
+    if (password === undefined) return {};
+    this.#issues.check(/^.+$/.test(password), "--password-file", "must have one line of text");
+    this.#issues.check(
+      !userData,
+      "--password-file",
+      hardware?.user_data
+        ? "cannot be combined with user-data; add a line with password: to that"
+        : "would replace the VM's user-data; confirm that with --user-data none",
+    );
+    return { user_data: passwordDocument(password) };
   }
 
   #bootOrder(def: Vmdef): readonly string[] | undefined {

@@ -31,7 +31,8 @@ export function quotaLines({ limits, used }: Quota): readonly QuotaLine[] {
 }
 
 /** What takes the disk space. */
-export function spaceText({ disks, snapshots, images, ignoressnapshots }: QuotaSpace): string {
+export function spaceText({ disks, snapshots, backups, images, ignoressnapshots }: QuotaSpace): string {
   const held = ignoressnapshots ? "not counted" : amount(snapshots);
-  return `disks ${amount(disks)}, snapshots ${held}, images and uploads ${amount(images)}`;
+  const copies = backups ? `, backups ${amount(backups)}` : "";
+  return `disks ${amount(disks)}, snapshots ${held}${copies}, images and uploads ${amount(images)}`;
 }

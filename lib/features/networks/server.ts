@@ -81,7 +81,7 @@ export const networksFeature: ServerFeature<Networks> = {
   addRoutes(api, networks) {
     const { endpoints, inventory, hostUuid, forwarder } = api;
     const routes = new NetworkRoutes(endpoints, { networks, inventory, hostUuid, forwarder });
-    addNetworkOperations(routes);
+    addNetworkOperations(routes, api.grants);
     addFirewallOperations(routes);
     addForwardOperations(routes);
     addAdoptionOperation(routes, api);

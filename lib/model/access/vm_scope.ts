@@ -13,6 +13,12 @@ export interface VmScope {
   readonly limits?: VmAmounts | undefined;
   /** Whether all other VMs are hidden from that user. */
   readonly private?: boolean | undefined;
+  /** What its VMs may be connected to; see network_grant.ts. Without it, every bridge is allowed. */
+  readonly networks?: readonly string[] | undefined;
+  /** The firewall groups that its NICs may name. Without it, all. */
+  readonly firewalls?: readonly string[] | undefined;
+  /** Whether it may read single files in its backups. */
+  readonly file_restore?: boolean | undefined;
 }
 
 /** The amounts that can be limited, with their names in messages. Memory and disks are in MiB. */
@@ -43,7 +49,7 @@ export function isInScope(vm: Scoped, { name, custom, hosts }: VmScope): boolean
  * @param nameOf the name of a host
  */
 export function scopeText(
-  { name, custom, hosts, limits = {}, private: isPrivate }: VmScope,
+  { name, custom, hosts, limits = {}, private: isPrivate, networks, firewalls, file_restore }: VmScope,
   nameOf: (host: string) => string | undefined = () => undefined,
 ): string {
   const most = Object.entries(LIMITED).flatMap(([what, unit]) => {
@@ -56,7 +62,15 @@ export function scopeText(
     ...hosts === undefined ? [] : [`host ${hosts.map((host) => nameOf(host) ?? host).join(" or ")}`],
     ...most.length === 0 ? [] : [`at most ${most.join(" and ")}`],
     ...isPrivate ? ["private"] : [],
+    ...networks ? [networks.length > 0 ? `on ${networks.join(" or ")}` : "no bridges"] : [],
+    ...firewalls ? [`firewall ${firewalls.join(" or ") || "none"}`] : [],
+    ...file_restore ? ["file restores"] : [],
   ].join(", ");
+}
+
+/** A scope without its quotas and grants. */
+export function selectionOf({ name, custom, hosts, private: isPrivate }: VmScope): VmScope {
+  return { name, custom, hosts, private: isPrivate };
 }
 
 /** {@link scopeText} with quotas in readable units. Piped output keeps the MiB that programs read. */

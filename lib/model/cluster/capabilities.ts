@@ -23,6 +23,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "ownership_records" },
   // It leaves the disks alone that a VM only keeps for its snapshots.
   { name: "retained_disks" },
+  // It enforces the grants of a scope, and charges backups to disk quotas.
+  { name: "scope_grants", securedOnly: true },
   // It can be one of several holders of the CA.
   { name: "shared_ca", securedOnly: true },
   // It signs the definitions that it records on the shared storage.

@@ -31,6 +31,8 @@ export interface Backup {
   /** Whether a job or the VM's schedule has made it, and deletes it again. */
   readonly scheduled: boolean;
   readonly job?: string | undefined;
+  /** Set if it counts towards the disk quota of its VM's team, with the host that the VM was on. */
+  readonly charged?: { readonly host: string } | undefined;
   readonly vmdef: Vmdef;
   readonly disks: readonly BackupDisk[];
   /** Why it cannot be restored. Empty if no damage is known. */
@@ -58,6 +60,8 @@ export interface BackupOptions {
   readonly exclude: readonly string[];
   /** How many seconds a migration waits for it. Then the backup is given up. */
   readonly deadline: number;
+  /** What is left of the disk quota that it is charged to, in MiB. */
+  readonly quota?: number | undefined;
 }
 
 /** The files of a backup beside its disks. */

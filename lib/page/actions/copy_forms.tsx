@@ -14,6 +14,7 @@ import { showDialog } from "../parts/overlays.tsx";
 import { usePoolChoices } from "../parts/pool_choices.ts";
 import { creating, isOff, readSizedVm } from "./definitions.ts";
 import { linesOf } from "../parts/tags.tsx";
+import { useReconnection } from "../parts/reconnection.ts";
 
 const KEEPS_RUNNING = "The guest keeps running. With an agent, its file systems are frozen for an instant.";
 
@@ -109,21 +110,24 @@ export async function clone(vm: VmRow): Promise<void> {
 
 function CloneForm({ vm, def }: { readonly vm: VmRow; readonly def: Vmdef }): JSX.Element {
   const pools = usePoolChoices(vm.host, "copy");
+  const reconnection = useReconnection(def);
   return (
     <FormDialog
       title={`Clone ${vm.name}`}
       action="Clone"
-      initial={{ name: "", pool: "", start: false as boolean }}
+      initial={{ name: "", pool: "", net: reconnection.initial, start: false as boolean }}
       fields={() => [
         { key: "name", label: "Name of the clone", isRequired: true },
         { key: "pool", label: "Pool", options: [["", "Same as the original"], ...pools] },
+        reconnection.field,
         { key: "start", label: "Start it afterwards" },
       ]}
-      plan={({ name, pool, start }) => {
-        const vmdef = withRemovedSettings(cloneDefinition(def, name, pool || undefined), def);
+      plan={({ name, pool, net, start }) => {
+        const { nets = def.nets, words } = reconnection.plan(net);
+        const vmdef = withRemovedSettings(cloneDefinition({ ...def, nets }, name, pool || undefined), def);
         return {
           call: creating(() => ({ vmdef, host: vm.host, clone_of: vm.uuid }), start),
-          words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ pool, start })],
+          words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ pool, start }), ...words],
           effects: [
             `${name} gets the same hardware and tags, full copies of the disks, and new MAC addresses.`,
             isOff(vm.uuid)

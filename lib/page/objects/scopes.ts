@@ -3,13 +3,18 @@ import { readableScopeText, type VmAmounts, type VmScope } from "../../model/acc
 import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import type { FieldSpec } from "../parts/form_field.tsx";
-import { countIn, itemsOf, parsed, sizeFlag, sizeIn, uuidOf } from "./values.ts";
+import { countIn, itemsOf, orNone, parsed, sizeFlag, sizeIn, uuidOf } from "./values.ts";
 import { ChipsField } from "../widgets/chips.tsx";
 import { SizeField } from "../widgets/units.tsx";
 import { TagField } from "../widgets/vms.tsx";
+import { FirewallsField, NetworksField } from "./grant_fields.tsx";
+import { GRANT_RULE, parseGrant } from "../../model/access/network_grant.ts";
+import { linesOf } from "../parts/tags.tsx";
 
 /** The scope and quotas of a token or an SSO group, by the names of their flags. */
-type Texts = Record<"vms" | "custom" | "host" | `max-${keyof VmAmounts}`, string> & { private: boolean };
+type Texts =
+  & Record<"vms" | "custom" | "host" | "net" | "firewall" | `max-${keyof VmAmounts}`, string>
+  & Record<"private" | "file-restore" | "anyBridge", boolean>;
 
 export const ROLE_OPTIONS = [["viewer", "Viewer: reads"], ["operator", "Operator: manages VMs"], [
   "admin",
@@ -20,6 +25,11 @@ export function scopeValues(scope: VmScope = {}): Texts {
   const { name = "", custom, hosts = [], limits = {} } = scope;
   return {
     "private": scope.private ?? false,
+    "file-restore": scope.file_restore ?? false,
+    // An existing scope keeps its reach, and a new one gets no bridge.
+    "anyBridge": Object.keys(scope).length > 0 && !scope.networks,
+    "net": scope.networks?.join("\n") ?? "",
+    "firewall": orNone(scope.firewalls?.join(", ")) ?? "",
     "vms": name,
     "custom": custom ? `${custom.name}=${custom.value}` : "",
     "host": hosts.map((uuid) => cluster.hosts.get(uuid)?.name ?? uuid).join(", "),
@@ -31,7 +41,7 @@ export function scopeValues(scope: VmScope = {}): Texts {
 }
 
 export function scopeFields(
-  { role, private: isPrivate }: Pick<Texts, "private"> & { readonly role: string },
+  { role, private: isPrivate, anyBridge, ...values }: Texts & { readonly role: string },
 ): readonly FieldSpec<Texts>[] {
   const host = {
     key: "host",
@@ -57,6 +67,23 @@ export function scopeFields(
     },
     { key: "vms", label: "Only VMs with this name", isHalf: true, hint: "Such as web*" },
   ] as const;
+  const networks = {
+    key: "net",
+    label: "Networks and bridges",
+    widget: NetworksField,
+    placeholder: "None",
+    hint: "Such as lan, bridge=br1 or bridge=br0,vlan=20. A bridge has no VM firewall.",
+  } as const;
+  const grants = [
+    ...anyBridge ? [] : [networks],
+    { key: "anyBridge", label: "Allow every bridge", hint: "That includes the hosts' own LAN." },
+    { key: "firewall", label: "Only these firewall groups", widget: FirewallsField, placeholder: "All" },
+    {
+      key: "file-restore",
+      label: "Allow file restores",
+      hint: "The hosts open its backups with libguestfs, as root.",
+    },
+  ] as const;
   if (role === "admin") return [];
   if (role === "viewer") return [host, hidden, ...isPrivate ? selection : []];
   return [
@@ -67,6 +94,7 @@ export function scopeFields(
     { key: "max-memory", label: "Memory quota", ...quota, widget: SizeField },
     { key: "max-disk", label: "Disk quota", ...quota, widget: SizeField },
     hidden,
+    ...values.custom || values.vms || values.host ? grants : [],
   ];
 }
 
@@ -74,8 +102,9 @@ export function scopeFields(
 export function scopeOf(
   values: Texts & { readonly role: string },
 ): { readonly scope: VmScope | undefined; readonly words: readonly string[] } {
-  const v: Partial<Texts> = Object.fromEntries(
-    scopeFields(values).flatMap(({ key }) => values[key] ? [[key, values[key]]] : []),
+  const fields = scopeFields(values);
+  const { anyBridge: _, ...v }: Partial<Texts> = Object.fromEntries(
+    fields.flatMap(({ key }) => values[key] ? [[key, values[key]]] : []),
   );
   const unlessEmpty = <T extends object>(all: T): T | undefined =>
     Object.values(all).some((one) => one !== undefined) ? all : undefined;
@@ -94,11 +123,30 @@ export function scopeOf(
       disk: sizeIn(v, "max-disk"),
     }),
     private: v.private || undefined,
+    networks: fields.some(({ key }) => key === "net") ? parsed(values, "net", grantsIn) : undefined,
+    firewalls: parsed(v, "firewall", itemsOf)?.filter((group) => group !== "none"),
+    file_restore: v["file-restore"],
   });
   if (scope?.private && !(scope.name ?? scope.custom ?? scope.hosts)) {
     throw new Error("To hide all other VMs, choose a tag, a name or some hosts.");
   }
-  return { scope, words: flags({ role: values.role, ...v, host: parsed(v, "host", itemsOf) }) };
+  return {
+    scope,
+    words: flags({
+      role: values.role,
+      ...v,
+      host: parsed(v, "host", itemsOf),
+      net: orNone(scope?.networks),
+      firewall: orNone(scope?.firewalls),
+      "file-restore": scope?.file_restore && "yes",
+    }),
+  };
+}
+
+function grantsIn(text: string): readonly string[] {
+  const grants = linesOf(text);
+  if (grants.every(parseGrant)) return grants;
+  throw new Error(`Each ${GRANT_RULE}`);
 }
 
 export function scopeWords(scope: VmScope = {}): string {

@@ -10,7 +10,7 @@ import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { parameter } from "../live/location.ts";
 import { linesOf } from "../parts/tags.tsx";
 import { entriesOf, type FlagValues } from "../settings/setting.ts";
-import { type Network, networkWord } from "../parts/network_choices.ts";
+import { isFitDefault, type Network, networkWord } from "../parts/network_choices.ts";
 import { newDiskWord, sizeWord } from "./form_parts.tsx";
 import { type Nic, nicOf, nicWord } from "./nic_fields.tsx";
 import {
@@ -21,6 +21,8 @@ import {
   windowsNicModel,
 } from "../../model/definition/os_profile.ts";
 import { wordOf } from "../../model/words.ts";
+import { cluster } from "../live/store.ts";
+import { isReservedFlag } from "../settings/team_settings.ts";
 
 /** The choices of a system beside images, whose names have no spaces. */
 export const FROM_CD = " cd";
@@ -61,6 +63,7 @@ export type Values =
       | "user"
       | "key"
       | "secret"
+      | "password"
       | "userData"
       | "address"
       | "gateway"
@@ -86,11 +89,14 @@ export function defaultsOf({ images, networks, like, preset }: Origin, typed: Pa
   const image = images.find(({ name, owner, vmdef }) => hasOwnSystem ? name === wanted : !owner && !vmdef);
   const base = like ?? image?.vmdef;
   const isForWindows = (isWindows(typed.os) || profileOf(given("os")) !== undefined) && !base;
-  const net = like ? like.nets[0] : networks[0];
+  const [similar] = like?.nets ?? [];
+  const net = like && (!similar || mayConnect(networkWord(similar), networks))
+    ? similar
+    : networks.find(isFitDefault);
   const usual = {
     ...nicOf(),
     ...{ name: "", preset: "", pool: SHARED_ROOT, bus: "", linked: "", os: "", tpm: "", host: "" },
-    ...{ cdrom: "", drivers: "", address: "", gateway: "", userData: "" },
+    ...{ cdrom: "", drivers: "", address: "", gateway: "", userData: "", password: "" },
     system: image?.name ?? (isForWindows && !preset.cdrom ? FROM_CD : EMPTY),
     cpus: String(base ? base.cpudef.online ?? vcpus(base.cpudef) : 1),
     memory: formatSize(base?.memory.total ?? 1024, ""),
@@ -114,6 +120,20 @@ export function defaultsOf({ images, networks, like, preset }: Origin, typed: Pa
     secret: given("cloud-init-secret") ?? base?.cloud_init_secret ?? "",
     dns: (preset.dns ?? base?.cloud_init?.dns ?? []).join(", "),
   };
+}
+
+/** @param net a value of --net @param networks those that the user is offered */
+export function mayConnect(net: string, networks: readonly Network[]): boolean {
+  const scope = cluster.link.user?.scope;
+  const parts = keyedNet(net).split(",");
+  const isRestricted = scope && (scope.networks || parts.some((part) => part.startsWith("managed=")));
+  return !isRestricted || networks.some((one) => parts.includes(networkWord(one)));
+}
+
+/** False if the user's scope would refuse it. */
+export function mayUsePreset({ flags }: Preset, networks: readonly Network[]): boolean {
+  if (cluster.link.user?.scope && Object.keys(flags).some(isReservedFlag)) return false;
+  return (flags.net ?? []).every((net) => mayConnect(net, networks));
 }
 
 /** The flags whose fields the form hides if a preset has them. The others show the preset's value. */
@@ -152,6 +172,7 @@ export function flagsOf(values: Values, isImage: boolean, preset: Preset["flags"
       "ssh-key": linesOf(values.key),
       "cloud-init-secret": values.secret || off("cloud-init-secret", "none"),
       "user-data": values.userData,
+      "password-file": values.password,
       ...networkFlags(values, off("dns", "none")),
     },
   });
@@ -172,6 +193,7 @@ export function templateFlagsOf(typed: Partial<Values>): FlagValues {
     "ssh-key": linesOf(cleared(typed.key?.trim()) ?? ""),
     "cloud-init-secret": cleared(typed.secret),
     "user-data": typed.userData,
+    "password-file": typed.password,
     ...networkFlags(typed, typed.dns === "" ? "none" : ""),
   });
 }
@@ -195,7 +217,7 @@ function flagValues(
     Object.entries(all).flatMap(([flag, given]): [string, readonly string[]][] => {
       if (given === true) return [[flag, []]];
       const words = [given || []].flat().filter((word) => word.trim()).map((word) =>
-        flag === "user-data" ? word : word.trim()
+        flag === "user-data" || flag === "password-file" ? word : word.trim()
       );
       return words.length === 0 ? [] : [[flag, words]];
     }),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { useEffect } from "preact/hooks";
 import { enumName, NetModel } from "../../model/enums.ts";
 import type { Net } from "../../model/vm.ts";
 import { useJson } from "../live/answers.ts";
@@ -7,6 +8,8 @@ import { Note } from "../parts/basics.tsx";
 import { Check, Field } from "../parts/forms.tsx";
 import { networkWord } from "../parts/network_choices.ts";
 import { escaped } from "../parts/flags.ts";
+import { grantedVlans, parseGrant } from "../../model/access/network_grant.ts";
+import { cluster } from "../live/store.ts";
 
 /** A NIC in a form, in the words of --net. */
 export type Nic = Readonly<Record<"net" | "model" | "vlan" | "ip" | "extra_ips" | "firewall", string>>;
@@ -40,10 +43,20 @@ function isManaged({ net }: Nic): boolean {
   return net.startsWith("managed=");
 }
 
+/** The VLANs that the user may give a NIC; empty is untagged. Undefined if any will do. */
+function vlanChoices(nic: Nic, saved: Nic | undefined): readonly string[] | undefined {
+  const segment = parseGrant(nic.net);
+  const granted = segment && grantedVlans(cluster.link.user?.scope ?? {}, segment);
+  return granted &&
+    [...new Set([...saved?.net === nic.net ? [saved.vlan] : [], ...granted.map((vlan) => `${vlan || ""}`)])];
+}
+
 /** The settings that a NIC can have on its network. */
 export function NicFields(
-  { nic, set, tags = [] }: {
+  { nic, saved, set, tags = [] }: {
     readonly nic: Nic;
+    /** As the VM has it now. */
+    readonly saved?: Nic;
     readonly set: (change: Partial<Nic>) => void;
     /** The VM's, as name=value. */
     readonly tags?: readonly string[];
@@ -61,7 +74,13 @@ export function NicFields(
     ),
   ].join(", ");
   const chosen = new Set(nic.firewall.split("+").filter(Boolean));
-  const groups = [...new Set([...known.map(({ name }) => name), ...chosen])];
+  const offered = cluster.link.user?.scope?.firewalls ?? known.map(({ name }) => name);
+  const groups = [...new Set([...offered, ...chosen])];
+  const vlans = vlanChoices(nic, saved);
+  const grantedVlan = vlans?.includes(nic.vlan) ? undefined : vlans?.[0];
+  useEffect(() => {
+    if (grantedVlan !== undefined) set({ vlan: grantedVlan });
+  }, [grantedVlan]);
   const toggle = (group: string): void =>
     set({ firewall: [...chosen.symmetricDifference(new Set([group]))].join("+") });
   return (
@@ -72,6 +91,7 @@ export function NicFields(
           <Field
             label="VLAN"
             placeholder="Untagged"
+            {...vlans && { options: vlans.map((vlan) => [vlan, vlan || "Untagged"] as const) }}
             hint={nic.vlan &&
               "On a Linux bridge this needs libvirt 11. A managed VLAN (see Networks) does not."}
             value={nic.vlan}

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
-import { scopeText } from "../../model/access/vm_scope.ts";
+import { scopeText, selectionOf } from "../../model/access/vm_scope.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import type { Operation, VmRow } from "../live/messages.ts";
@@ -34,7 +34,7 @@ export function TeamScreen({ features }: WithFeatures): JSX.Element {
     everyMs: QUOTA_MS,
     afterMs: SETTLE_MS,
   });
-  const selection = scopeText({ ...scope, limits: {} }, (uuid) => cluster.hostName(uuid));
+  const selection = scopeText(selectionOf(scope), (uuid) => cluster.hostName(uuid));
   return (
     <>
       <Heading title="Overview" beside={<span class="muted">{selection}</span>}>

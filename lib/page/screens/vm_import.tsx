@@ -16,7 +16,7 @@ import { FormDialog, type Plan, showForm } from "../parts/form_dialog.tsx";
 import { hostChoices } from "../parts/host_choices.ts";
 import { uploadFile, uploadImage } from "../parts/iso_upload.ts";
 import { showDialog } from "../parts/overlays.tsx";
-import { networkTitle, networkWord, useNetworks } from "../parts/network_choices.ts";
+import { networkOptions, useNetworks } from "../parts/network_choices.ts";
 
 const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
 
@@ -134,9 +134,7 @@ function ImportForm(
   },
 ): JSX.Element {
   const { vmdef: found, path: ova, uuid, restore_domain } = proposal;
-  const networks = (useNetworks(anyHost()) ?? []).map((net) =>
-    [networkWord(net), networkTitle(net)] as const
-  );
+  const networks = networkOptions(useNetworks(anyHost()) ?? []);
   const former = [...new Set(proposal.nics?.map(({ network }) => network))];
   // A trusted export keeps its networks until one is chosen.
   const unchosen = (values: typeof initial): string =>

@@ -27,6 +27,7 @@ import { DurationField, RateField, SizeField } from "../widgets/units.tsx";
 import { DefinitionForm, type VmFormProps } from "./definition_form.tsx";
 import { type Draft, drafted } from "./form_parts.tsx";
 import { SecretField } from "./secret_field.tsx";
+import { groupsInScope } from "../settings/team_settings.ts";
 
 /** What the user has entered, by the keys of the settings. */
 type Entered = Readonly<Record<string, string | undefined>>;
@@ -47,7 +48,9 @@ export function CloudInitForm(props: VmFormProps): JSX.Element {
 function SettingsForm(
   { groupsOf, ...props }: VmFormProps & { readonly groupsOf: (def: Vmdef) => readonly SettingGroup[] },
 ): JSX.Element {
-  const settingsOf = (def: Vmdef): readonly Setting[] => groupsOf(def).flatMap(({ settings }) => settings);
+  const offered = (def: Vmdef): readonly SettingGroup[] =>
+    groupsInScope(groupsOf(def), def, cluster.link.user?.scope);
+  const settingsOf = (def: Vmdef): readonly Setting[] => offered(def).flatMap(({ settings }) => settings);
   return (
     <DefinitionForm
       {...props}
@@ -58,7 +61,7 @@ function SettingsForm(
     >
       {({ def, changes, change, faults }) => (
         <div class="card settings">
-          {groupsOf(def).filter(({ settings }) => settings.length > 0).map((
+          {offered(def).filter(({ settings }) => settings.length > 0).map((
             { title, settings, isAdvanced },
           ) => (
             <details key={title} open={!isAdvanced}>
@@ -139,6 +142,8 @@ function SettingField(
       return <MachineField {...props} />;
     case "pool":
       return <BackupPoolField {...props} host={host} />;
+    case "password":
+      return <Field {...props} type="password" autocomplete="new-password" />;
     case "secret":
       return <SecretField {...props} vmName={def.name} />;
     default:

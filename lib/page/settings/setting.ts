@@ -22,6 +22,7 @@ export type Control =
   | "machine"
   | "group"
   | "pool"
+  | "password"
   | "secret";
 
 export interface Setting {
@@ -117,7 +118,9 @@ export function definitionFlagsOf(values: FlagValues): DefinitionFlags {
 /** The flags as they are typed. */
 export function commandWords(values: FlagValues): readonly string[] {
   return [...values].flatMap(([flag, given]) => {
-    if (flag === "user-data" && given[0] !== "none") return flags({ [flag]: "FILE" });
+    if (flag === "password-file" || flag === "user-data" && given[0] !== "none") {
+      return flags({ [flag]: "FILE" });
+    }
     const hasKeys = flag === "ssh-key" && given[0] !== "none";
     return flags({ [flag]: hasKeys ? "KEY-FILE" : given.length === 0 || given });
   });

@@ -14,6 +14,7 @@ export interface Outline {
   readonly id: string;
   /** The name that the VM had. Undefined if the manifest is damaged. */
   readonly vmName?: unknown;
+  readonly isCharged?: boolean;
   readonly follows: Manifest["follows"];
   readonly parents: readonly { readonly name: string; readonly id: string }[];
 }
@@ -59,7 +60,14 @@ export class BackupHistories {
       if (manifest === undefined) return;
       const { id, follows, vmdef } = manifest;
       const parents = parentsOf(manifest);
-      const outline = { name, id, vmName: vmNameIn(manifest), follows, parents };
+      const outline = {
+        name,
+        id,
+        vmName: vmNameIn(manifest),
+        follows,
+        parents,
+        ...manifest.charged && { isCharged: true },
+      };
       // A damaged manifest may be repaired, and a name from a wrong clock may be given again.
       if (vmdef === undefined || follows !== undefined || isAhead(name, now)) others.push(outline);
       else lasting.set(name, outline);

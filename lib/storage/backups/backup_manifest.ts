@@ -27,6 +27,8 @@ const ManifestSchema = z.object({
   scheduled: z.boolean(),
   /** The job that made it. Then `scheduled` is false. */
   job: z.string().optional(),
+  /** See Backup.charged. */
+  charged: z.object({ host: z.string() }).optional(),
   /** For a VM that was off: when its files had been written last. */
   stamp: z.string().optional(),
   vmdef: z.unknown(),

@@ -56,7 +56,7 @@ export class BackupChains {
     const lengths = new Map<string, Promise<number | undefined>>();
     const listed = backups.filter(({ isExpired }) => !isExpired);
     return await mapConcurrently(PARALLEL_READS, listed, async (backup): Promise<Backup> => {
-      const { vm, name, pool, manifest: { taken, consistency, job, vmdef, disks } } = backup;
+      const { vm, name, pool, manifest: { taken, consistency, job, charged, vmdef, disks } } = backup;
       const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
       let doubt: string | undefined;
@@ -82,7 +82,18 @@ export class BackupChains {
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
       const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
-      return { vm, name, pool, taken, consistency, scheduled, vmdef: def, disks: shown, ...state };
+      return {
+        vm,
+        name,
+        pool,
+        taken,
+        consistency,
+        scheduled,
+        vmdef: def,
+        disks: shown,
+        ...state,
+        ...charged && { charged },
+      };
     }, signal);
   }
 

@@ -22,6 +22,7 @@ export interface RevertOptions {
   readonly definition?: boolean | undefined;
   /** See VmBootOptions. */
   readonly hasQuota?: boolean | undefined;
+  readonly hasGrant?: boolean | undefined;
 }
 
 /** A revert that changes the definition is an update. */

@@ -6,7 +6,7 @@ import { layerSpace } from "../../model/storage/layer_space.ts";
 import type { Defaults } from "../../model/api.gen.ts";
 import { ignoring, VirtxError } from "../../model/error.ts";
 import type { Vmdef } from "../../model/vm.ts";
-import type { Scoped } from "../../model/access/vm_scope.ts";
+import type { Scoped, VmScope } from "../../model/access/vm_scope.ts";
 import type { Files } from "../../posix/files.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";
@@ -17,6 +17,7 @@ import type { Replacement } from "../../storage/trash_info.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { LastOwners } from "./last_owners.ts";
+import { ChargedBackups } from "./charged_backups.ts";
 
 /** Dependencies of {@link StoredData}. */
 export interface StoredDataOptions {
@@ -45,6 +46,7 @@ export interface TrashedData {
 /** Tells the owner and the size of data that may have no VM. The API decides who may use it. */
 export class StoredData {
   readonly #o: StoredDataOptions;
+  readonly #charged = new ChargedBackups();
 
   constructor(options: StoredDataOptions) {
     this.#o = options;
@@ -87,6 +89,12 @@ export class StoredData {
       ignoring("not_found", "invalid"),
     );
     return found && storedVmdef(found.manifest.vmdef);
+  }
+
+  /** See {@link ChargedBackups.sizeMiB}. */
+  async backupsMiB(scope: VmScope, vmOf: (uuid: string) => Scoped | undefined): Promise<number> {
+    const store = await this.#o.storage.backups();
+    return await onStorage("Cannot measure the backups", () => this.#charged.sizeMiB(store, scope, vmOf));
   }
 
   /** A deleted VM as its latest backup and the trash have recorded it. */

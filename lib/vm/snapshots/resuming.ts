@@ -7,13 +7,15 @@ import { showDomain } from "../../domain_xml/show.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { VirtxError } from "../../model/error.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
-import { vcpus } from "../../model/vm.ts";
+import { vcpus, type VmBootOptions } from "../../model/vm.ts";
 import type { Start } from "../attach/attachments.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { Resumption } from "../guest/guests.ts";
 import type { LayeredVmOptions } from "./layered_vm.ts";
 import { presentPath } from "../../model/storage/retained_disks.ts";
 import { formatSize } from "../../model/sizes.ts";
+
+type Restrictions = Pick<VmBootOptions, "hasQuota" | "hasGrant">;
 
 type Options = Pick<LayeredVmOptions, "hypervisor" | "storage"> & {
   readonly shared: Pick<SharedDefinitions, "require">;
@@ -22,20 +24,19 @@ type Options = Pick<LayeredVmOptions, "hypervisor" | "storage"> & {
 /**
  * Checks that a VM can resume from a snapshot. The guest gets the hardware that it had then, and what the
  * definition has beyond that is pending. The errors only give the reason.
- * @param hasQuota see VmBootOptions
  */
 export async function planResumption(
   o: Options,
   { uuid, xml }: DefinedDomain,
   snapshot: trees.SnapshotRecord,
-  { hasQuota, isAhead, control }: Start & { readonly hasQuota?: boolean | undefined },
+  { isAhead, control, ...restrictions }: Start & Restrictions,
 ): Promise<Resumption> {
   const { hypervisor, storage: { layers } } = o;
   // A later start would resume that one, with disks that have changed.
   if ((await hypervisor.kept(uuid)).managedSave) {
     throw new VirtxError("conflict", "it has a managed save image; start it and shut it down first");
   }
-  const { file, saved, resumed } = await readMemory(o, uuid, xml, snapshot, hasQuota).catch((error) => {
+  const { file, saved, resumed } = await readMemory(o, uuid, xml, snapshot, restrictions).catch((error) => {
     if (!(error instanceof VirtxError) || !["conflict", "refused"].includes(error.kind)) throw error;
     const message = `${error.message}; it can boot without its memory (--no-memory)`;
     throw new VirtxError(error.code, message, { cause: error });
@@ -74,7 +75,7 @@ async function readMemory(
   uuid: string,
   xml: string,
   snapshot: trees.SnapshotRecord,
-  hasQuota: boolean | undefined,
+  { hasQuota, hasGrant }: Restrictions,
 ): Promise<{ readonly file: string; readonly saved: string; readonly resumed: string }> {
   if (snapshot.consistency !== "memory") throw new VirtxError("conflict", "the snapshot has no memory");
   const path = trees.sideFile(snapshot, "memory");
@@ -85,6 +86,13 @@ async function readMemory(
   shared.require(resumed, { vm: uuid, from: "snapshot", known: xml });
   const then = showDomain(uuid, resumed).def;
   const now = showDomain(uuid, xml).def;
+  const removed = hasGrant && then.nets.find(({ mac }) => now.nets.every((net) => net.mac !== mac));
+  if (removed) {
+    throw new VirtxError(
+      "conflict",
+      `it had the NIC ${removed.mac} on "${removed.name}" then, which was removed`,
+    );
+  }
   if (hasQuota && (then.memory.total > now.memory.total || vcpus(then.cpudef) > vcpus(now.cpudef))) {
     const had = `${vcpus(then.cpudef)} vCPUs and ${formatSize(then.memory.total)}`;
     throw new VirtxError(

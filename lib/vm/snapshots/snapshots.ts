@@ -126,7 +126,7 @@ export class Snapshots implements SnapshotUseCases {
   }
 
   async reverting(uuid: string, options: RevertOptions, updates: RevertUpdates): Promise<Workflow> {
-    const { name, stop, start, memory, hasQuota, definition = false } = options;
+    const { name, stop, start, memory, hasQuota, hasGrant, definition = false } = options;
     const { vms, hypervisor } = this.#o;
     vms.find(uuid, "revert");
     const { id, consistency } = await onStorage(
@@ -149,7 +149,7 @@ export class Snapshots implements SnapshotUseCases {
             : this.revert(uuid, name, control, id));
         },
       },
-      start: start ? { cloud_init: [], ...resumes && { snapshot: name, hasQuota } } : undefined,
+      start: start ? { cloud_init: [], ...resumes && { snapshot: name, hasQuota, hasGrant } } : undefined,
     };
   }
 
@@ -392,10 +392,14 @@ export class Snapshots implements SnapshotUseCases {
   /** See {@link planResumption}. Needs the VM's lock. */
   continuing(
     domain: DefinedDomain,
-    { snapshot = "", hasQuota }: VmBootOptions,
+    { snapshot = "", hasQuota, hasGrant }: VmBootOptions,
     how: Start,
   ): Promise<Resumption> {
-    return planResumption(this.#o, domain, find(readTree(domain.xml), snapshot), { ...how, hasQuota });
+    return planResumption(this.#o, domain, find(readTree(domain.xml), snapshot), {
+      ...how,
+      hasQuota,
+      hasGrant,
+    });
   }
 
   async #change<T>(

@@ -27,6 +27,7 @@ const IN_OTHER_FORMS: Readonly<Record<string, string>> = {
   "screens/nic_fields.tsx": "net.name net.nettype net.model net.vlan net.ip net.extra_ips net.firewall",
   "screens/new_vm_values.ts": "disk.image disk.linked",
   "screens/definition_form.tsx": "--force-eject --apply --restart",
+  "settings/team_settings.ts": "--password-file",
   "screens/vm_disks.tsx": "--drop-snapshots",
   "actions/setting_forms.ts": "mappings --map",
 };

@@ -20,6 +20,7 @@ import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { IF_NONE_MATCH } from "../../pipeline/if_match.ts";
 import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
 import { type AccessUseCases, requireSecured } from "./tokens.ts";
+import type { NetworkGrants } from "../../pipeline/network_grants.ts";
 
 /** Operations on the issuer whose people can use the cluster. */
 export function addOidcOperations(
@@ -28,6 +29,7 @@ export function addOidcOperations(
     /** Undefined if the cluster is not secured. */
     readonly access: AccessUseCases | undefined;
     readonly secret: OidcSecret | undefined;
+    readonly grants: NetworkGrants;
     /** See addTokenOperations. */
     readonly signer: () => string | undefined;
   },
@@ -48,6 +50,7 @@ export function addOidcOperations(
     return { issuer: found.issuer, keys: found.keys };
   };
   const set = async ({ client_secret: value, ...options }: OidcOptions, by: string, mode: Mode = {}) => {
+    for (const { scope } of options.groups ?? []) await o.grants.requireGrantable(scope);
     const next = { ...options, ...await locate(options) };
     if (value) {
       await setSettings(next, { ...mode, ...DRY_RUN });
@@ -190,7 +193,10 @@ export function addOidcOperations(
     body: { schema: OidcGroupOptionsSchema, example: { role: "operator", scope: { name: "web*" } } },
     headers: IF_NONE_MATCH,
     kind: OIDC_SETTINGS,
-  }, ({ name, body }, mode) => setGroup(name, body, mode));
+  }, async ({ name, body }, mode) => {
+    await o.grants.requireGrantable(body.scope);
+    await setGroup(name, body, mode);
+  });
 
   addObjectChange(endpoints, {
     ...group,

@@ -27,6 +27,7 @@ const QuotaSchema = z.object({
   space: z.object({
     disks: int64("The virtual size of attached and detached disks, MiB"),
     snapshots: int64("What their snapshots hold, MiB"),
+    backups: int64("The backups that were made under a disk quota, MiB. Absent if there are none").optional(),
     images: int64("The user's images and uploads, MiB. 0 for a group, whose members each have their own"),
     unmeasured: z.array(text("A VM whose snapshots count as they did when its host last answered")),
     ignoressnapshots: flag("The quota has the meaning of 0.3: snapshots do not count, and cannot be taken")

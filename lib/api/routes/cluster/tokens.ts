@@ -23,6 +23,7 @@ import { type TokenUpdateOptions, TokenUpdateOptionsSchema } from "../../../wire
 import { roleOf } from "../../pipeline/authorization.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
+import type { NetworkGrants } from "../../pipeline/network_grants.ts";
 
 /** The longest time for which a token is valid. */
 const LIFE_MAX_DAYS = 366;
@@ -74,6 +75,7 @@ export function addTokenOperations(
      */
     readonly signer: () => string | undefined;
     readonly clock: Clock;
+    readonly grants: NetworkGrants;
   },
 ): void {
   const required = (what: string) => requireSecured(o.access, what);
@@ -81,6 +83,7 @@ export function addTokenOperations(
   const create = async (body: z.output<typeof TokenCreateOptionsSchema>, by: string, mode: Mode) => {
     const access = required(`create token "${body.name}"`);
     requireFuture(body.expires, o.clock());
+    await o.grants.requireGrantable(body.scope);
     const request = { ...body, by };
     if (body.certificate !== undefined) {
       const certificate = certificateIn(body.certificate, o.clock());
@@ -139,8 +142,11 @@ export function addTokenOperations(
 
   // A token can be named by its text, which must stay out of the audit log.
   const target = ({ name }: { readonly name: string }): string => idOfToken(name) ?? name;
-  const update = (name: string, body: TokenUpdateOptions, mode?: Mode): Promise<StoredToken> =>
-    required("update a token").updateToken(name, (token) => updated(token, body, o.clock()), mode);
+  const update = async (name: string, body: TokenUpdateOptions, mode?: Mode): Promise<StoredToken> => {
+    const access = required("update a token");
+    await o.grants.requireGrantable(body.scope);
+    return await access.updateToken(name, (token) => updated(token, body, o.clock()), mode);
+  };
 
   addObjectChange(endpoints, {
     id: "TokenUpdate",

@@ -21,6 +21,7 @@ import { onStorage } from "../../pipeline/on_storage.ts";
 import type { Tracking } from "../../pipeline/tracking.ts";
 import { VmdefSchema } from "../../schema/vms.ts";
 import { addUploadOperations } from "./uploads.ts";
+import { type NetworkGrants, onUsableNetworks } from "../../pipeline/network_grants.ts";
 
 /** What the API does with images. */
 export type ImageUseCases = Pick<ImageCatalogue, "list" | "add" | "checkAdd" | "uploads"> & {
@@ -53,6 +54,7 @@ export function addImageOperations(
   endpoints: Endpoints,
   o: {
     readonly images: ImageUseCases;
+    readonly grants: NetworkGrants;
     readonly tracking: Tracking;
     readonly storage?: Responsive | undefined;
   },
@@ -80,9 +82,13 @@ export function addImageOperations(
     },
     async ({ exchange: { principal: user } }) => {
       const all = await onStorage(storage, "list the images", () => images.list());
-      const isUsable = ({ owner }: Image) =>
-        !owner || user?.kind !== "user" || !user.scope || owner === user.name;
-      return respondJson(200, { items: all.filter(isUsable) });
+      if (user?.kind !== "user" || !user.scope) return respondJson(200, { items: all });
+      const { scope } = user;
+      const usable = (scope.networks || scope.private) && await o.grants.usable(user);
+      const items = all.filter(({ owner }) => !owner || owner === user.name).map((image) =>
+        usable && image.vmdef ? { ...image, vmdef: onUsableNetworks(image.vmdef, scope, usable) } : image
+      );
+      return respondJson(200, { items });
     },
   );
 

@@ -67,7 +67,8 @@ export function addRunstateOperations(
     dryRun: ({ uuid, body }) => vms.check.boot(uuid, body),
   }, (input) =>
     tracking.answer(input, {
-      run: (uuid, control) => vms.boot(uuid, { ...input.body, hasQuota: input.hasQuota }, control),
+      run: (uuid, control) =>
+        vms.boot(uuid, { ...input.body, hasQuota: input.hasQuota, hasGrant: input.hasGrant }, control),
       needsStorage: input.body.cloud_init.length > 0,
       answer: respondDone,
     }));

@@ -15,7 +15,7 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { flag, int64, text, timestamp } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
-import { hasQuota } from "../../pipeline/exchange.ts";
+import { hasGrant, hasQuota } from "../../pipeline/exchange.ts";
 import { editGuard, IF_MATCH, readIfMatch } from "../../pipeline/if_match.ts";
 import { ETAG, tagged } from "../../pipeline/object_change.ts";
 import { StartAfterwards, WorkflowPlanSchema } from "../../schema/workflows.ts";
@@ -176,7 +176,7 @@ export function addSnapshotOperations(
         return { update: { ...body, vmdef, deletestorage: true }, pinned: { id } };
       },
       async dryRun({ uuid, body, exchange }) {
-        const options = { ...body, hasQuota: hasQuota(exchange) };
+        const options = { ...body, hasQuota: hasQuota(exchange), hasGrant: hasGrant(exchange) };
         const plan = await workflows.plan(
           uuid,
           await (await disks.snapshots()).reverting(uuid, options, vms),
@@ -190,7 +190,7 @@ export function addSnapshotOperations(
     (input) =>
       tracking.answer(input, {
         async run(uuid, control) {
-          const options = { ...input.body, hasQuota: input.hasQuota };
+          const options = { ...input.body, hasQuota: input.hasQuota, hasGrant: input.hasGrant };
           await workflows.run(uuid, await (await disks.snapshots()).reverting(uuid, options, vms), control);
         },
         needsStorage: true,

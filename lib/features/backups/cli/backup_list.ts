@@ -67,7 +67,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "POOL", text: ({ pool }) => pool, spare: 2 },
       {
         heading: "BY",
-        text: ({ scheduled, job }) => job ? `job ${job}` : scheduled ? "schedule" : "request",
+        text: ({ scheduled, job, charged }) =>
+          job ? `job ${job}` : scheduled ? "schedule" : charged ? "team" : "request",
         wide: true,
       },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },

@@ -17,7 +17,7 @@ import { DRY_RUN } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
-import { maySee, type Principal } from "../../../model/access/principal.ts";
+import { maySee, type Principal, type User } from "../../../model/access/principal.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
@@ -29,11 +29,24 @@ import { VmdefSchema } from "../../../api/schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
 import type { BackupOwners, BackupQuery } from "../server/listing.ts";
 import type { BackupUseCases, LazyBackups } from "../server/use_cases.ts";
+import type { TeamAccess } from "../../../api/pipeline/operation.ts";
+import { isInScope } from "../../../model/access/vm_scope.ts";
 
 /** The most that one request reads. It is held in memory. */
 const RANGE_MAX_BYTES = 8 << 20;
 
 const PAGE_MAX = 10_000;
+
+const WITH_DISK_QUOTA: TeamAccess = {
+  admits: ({ limits }) => limits?.disk !== undefined,
+  needs: "a disk quota that the backup counts towards",
+};
+
+/** It takes an administrator's consent: the appliance that parses the guest's file systems runs as root. */
+const WITH_FILE_RESTORE: TeamAccess = {
+  admits: ({ file_restore }) => file_restore === true,
+  needs: "a scope for which an administrator has allowed file restores",
+};
 
 const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000");
 const DiskQuery = z.strictObject({
@@ -77,6 +90,9 @@ const BackupSchema = z.object({
   consistency: ConsistencySchema,
   scheduled: flag("Whether a job or the VM's schedule has made it, and deletes it again"),
   job: text("The job that made it").optional(),
+  charged: z.object({ host: Uuid }).optional().describe(
+    "Set if it counts towards a disk quota, with the host that its VM was on. Its team can delete it",
+  ),
   vmdef: VmdefSchema,
   disks: z.array(
     z.object({
@@ -107,6 +123,7 @@ const BackupOptionsSchema = z.strictObject({
   full: flag("Copy everything, not only what has changed").default(false),
   compress: flag("Compress it with zstd").optional(),
   exclude: ExcludeSchema,
+  quota: int64("Set between hosts: the MiB that are left of the sender's disk quota").optional(),
   deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
     BACKUP_DEADLINE_S,
   ),
@@ -190,6 +207,25 @@ export function addBackupOperations(
       items: shown,
       next,
     });
+  };
+  /** A stolen token must not destroy the backups of jobs and administrators. */
+  const deleting = {
+    forTeams: WITH_DISK_QUOTA,
+    async isOwn(
+      { uuid: vm, query: { name } }: { uuid: string; query: { name: string } },
+      { scope = {} }: User,
+    ): Promise<boolean> {
+      const { items } = await use("list backups", (all) => all.page({ vm, name }));
+      const live = o.inventory.vm(vm);
+      const owners = live ? [live] : items.map(({ vmdef }) => vmdef);
+      if (owners.length === 0 || !owners.every((owner) => isInScope(owner, scope))) return false;
+      if (items.length === 0) throw new VirtxError("no_such_backup", `There is no backup ${name}`);
+      if (items.every(({ charged }) => charged)) return true;
+      throw new VirtxError(
+        "role_required",
+        `Deleting backup ${name} needs the admin role: it does not count towards your quota`,
+      );
+    },
   };
   const listing = {
     ...common,
@@ -288,7 +324,7 @@ export function addBackupOperations(
     answers: { 201: { description: "The backup is complete", schema: BackupSchema } },
     at: "vm",
     tracked: true,
-    takesSpace: true,
+    backsUp: true,
     timeoutClass: "storage",
     failures: [...common.failures, "refused", "cancelled"],
     dryRun: async ({ uuid, body }) => (await service.backups()).checkTake(uuid, body),
@@ -324,6 +360,7 @@ export function addBackupOperations(
 
   endpoints.add({
     ...common,
+    ...deleting,
     id: "BackupDelete",
     access: "admin",
     method: "delete",
@@ -350,6 +387,7 @@ export function addBackupOperations(
 
   endpoints.add({
     ...common,
+    ...deleting,
     id: "BackupFold",
     access: "admin",
     method: "post",
@@ -359,7 +397,6 @@ export function addBackupOperations(
     query: z.strictObject({ name: Name }),
     answers: { 204: { description: "It is deleted" } },
     tracked: true,
-    takesSpace: true,
     failures: [...common.failures, "cancelled"],
     dryRun: async ({ uuid, query }) => (await service.backups()).fold(uuid, query.name, undefined, DRY_RUN),
   }, (input) =>
@@ -449,8 +486,14 @@ export function addBackupOperations(
       ),
   );
 
-  // Only for administrators: the appliance that parses the guest's file systems runs as root.
-  const browsing = { ...common, access: "admin", method: "get", query: FileQuery } as const;
+  const browsing = {
+    ...common,
+    access: "admin",
+    forTeams: WITH_FILE_RESTORE,
+    method: "get",
+    query: FileQuery,
+    data: ({ query }: { query: { name: string } }) => ({ backup: query.name }),
+  } as const;
   endpoints.add(
     {
       ...browsing,

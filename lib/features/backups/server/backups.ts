@@ -60,6 +60,7 @@ import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { beginReferences, ChainDiffers, compareWithDisks, isComparisonDue } from "./comparison.ts";
 import { BackupFolds } from "./folds.ts";
 import type { BackupServices } from "./targets.ts";
+import { diskBudget } from "../../../model/access/quota_error.ts";
 
 /**
  * Dependencies of {@link Backups}.
@@ -196,7 +197,7 @@ export class Backups implements BackupUseCases {
     return made;
   }
 
-  async checkTake(uuid: string, { pool, exclude }: BackupOptions): Promise<void> {
+  async checkTake(uuid: string, { pool, exclude, quota }: BackupOptions): Promise<void> {
     const { hypervisor, vms, work, runs, store, holders, clock } = this.#o;
     const verb = "back up", what = vms.what(uuid, verb);
     runs.requireNone(uuid, what);
@@ -210,7 +211,10 @@ export class Backups implements BackupUseCases {
         const paths = this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
         const place = await store.plan(uuid, pool, clock());
         // Only QEMU can tell how much of a guest's disks it would copy.
-        if (original) await this.#room.require(uuid, sizeOf(await original.contents(paths)), place.pool);
+        if (!original) return;
+        const sizeMiB = sizeOf(await original.contents(paths));
+        diskBudget(quota)(sizeMiB);
+        await this.#room.require(uuid, sizeMiB, place.pool);
       });
     }, DRY_RUN);
   }
@@ -467,6 +471,7 @@ export class Backups implements BackupUseCases {
           ...associations?.length && { associations },
           follows: place.follows,
           job: request.job,
+          ...request.quota !== undefined && { charged: { host: this.#o.monitor.uuid } },
           stamp: original?.stamp,
         },
         signal,
@@ -525,6 +530,7 @@ export class Backups implements BackupUseCases {
       isOffsite: request.isOffsite ?? backupServices.backupTargets.cached.size > 0,
       requireRoom: (mib, pool) =>
         pool === place.pool ? this.#room.reserve(place, mib) : this.#room.require(uuid, mib, pool),
+      charge: diskBudget(request.quota),
       dataMiB: (disk) => this.#dataMiB(live, disk),
     };
   }
@@ -563,10 +569,11 @@ export class Backups implements BackupUseCases {
 
   async #beginOffline(
     original: Original,
-    { place, paths, bandwidthMiB, compress, isOffsite }: GuestBackupPlan,
+    { place, paths, bandwidthMiB, compress, isOffsite, charge }: GuestBackupPlan,
   ) {
     const { store } = this.#o;
     const contents = await original.contents(paths);
+    charge?.(sizeOf(contents));
     await this.#room.reserve(place, sizeOf(contents));
     const images: NewBackupImage[] = [];
     const compression = compress ? { isOrdered: isOffsite } : undefined;

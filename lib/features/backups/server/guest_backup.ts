@@ -121,6 +121,7 @@ export async function beginGuestBackup(
     disks.push(planned);
     sources.push({ ...disk, pool, bytes, mib, base, since, isFull: !parent });
   }
+  plan.charge?.(sources.reduce((sum, { mib }) => sum + mib, 0));
   const { stages, requireReserve } = await planStages(sources, plan, (text) => control?.warn(text));
   const copied: (Source & NewBackupImage)[] = [];
   for (const [index, disk] of sources.entries()) {

@@ -74,10 +74,12 @@ export async function beginLiveBackup(
         const usedMiB = changedMiB > SMALL_INCREMENT_MIB
           ? (await native.content(path)).physicalMiB
           : Infinity;
+        plan.charge?.(Math.min(usedMiB, changedMiB));
         await plan.requireRoom((stage ? 2 : 1) * Math.min(usedMiB, changedMiB), place.pool);
         return await image.fillRanges(content, changes(), signal, bandwidthMiB);
       }
       const { physicalMiB } = await native.content(path);
+      plan.charge?.(physicalMiB);
       await plan.requireRoom(physicalMiB, place.pool);
       await image.fill({ ...content, physicalMiB }, signal, bandwidthMiB);
     });

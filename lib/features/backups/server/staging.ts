@@ -35,6 +35,8 @@ export interface StagingRules {
   readonly isTemporary?: boolean | undefined;
   /** Fail rather than let a hung backup pool stall the guest. */
   readonly mustStage?: boolean | undefined;
+  /** Deducts a copy from a disk quota. Stages are free. @throws VirtxError limit_exceeded */
+  readonly charge?: (mib: number) => void;
   /** @throws VirtxError no_space */
   readonly requireRoom: (mib: number, pool: string) => Promise<void>;
 }

@@ -24,7 +24,7 @@ interface Place {
   readonly filesystem: string;
 }
 
-/** Lets an administrator walk through the guest's directories in a backup, and download from them. */
+/** Lets the user walk through the guest's directories in a backup, and download from them. */
 export function browse(backup: Backup): void {
   showDialog(() => <FileBrowser backup={backup} />);
 }

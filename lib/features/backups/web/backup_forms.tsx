@@ -15,6 +15,7 @@ import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
 import { anyHost, readVm } from "../../../page/actions/definitions.ts";
 import { type LiveChoice, restoringAsNew, restoringInPlace } from "./restores.ts";
 import { countIn } from "../../../page/objects/values.ts";
+import { useReconnection } from "../../../page/parts/reconnection.ts";
 
 export function vmNameOf({ vm, vmdef }: Backup): string {
   return cluster.vms.get(vm)?.name ?? vmdef.name;
@@ -110,27 +111,38 @@ export function restoreAsNew(backup: Backup): void {
 
 function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCopy: boolean }): JSX.Element {
   const pools = usePoolChoices(anyHost(), "copy"), old = vmNameOf(backup);
+  const reconnection = useReconnection(backup.vmdef);
   return (
     <FormDialog
       title={isCopy ? `Restore ${old} as a new VM` : `Restore the deleted VM ${old}`}
       action="Restore"
-      initial={{ name: "", pool: "", host: "", start: false as boolean, ...NOT_LIVE }}
+      initial={{
+        name: "",
+        pool: "",
+        host: "",
+        net: reconnection.initial,
+        start: false as boolean,
+        ...NOT_LIVE,
+      }}
       fields={({ live }) => [
         isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
         { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
+        reconnection.field,
         LIVE_FIELD,
         live ? BANDWIDTH_FIELD : { key: "start", label: "Start it afterwards" },
       ]}
       plan={({ pool, host, start, ...values }) => {
         const how = livePlan(values.live, values.bandwidth);
         const name = values.name || undefined;
+        const { nets, words } = reconnection.plan(values.net);
         const restored = name ?? backup.vmdef.name;
         return {
           call: restoringAsNew(backup, {
             name,
             pool: pool || undefined,
             host: host || undefined,
+            nets,
             start,
             ...how.body,
           }),
@@ -140,6 +152,7 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
             vmWord(backup),
             backup.name,
             ...flags({ name, pool, host: host && cluster.hostName(host), start }),
+            ...words,
             ...how.words,
           ],
           effects: [

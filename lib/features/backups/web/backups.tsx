@@ -29,15 +29,22 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
   const targets = useJson("GET /backup-targets", cluster.may("admin") ? {} : undefined).value?.items ?? [];
   const absence = useAbsence();
   const { value, error } = vm ? own : all;
+  const scope = cluster.link.user?.scope;
   const offers = (backup: Backup): readonly Offer[] => {
     const may = cluster.mayRestore(backup.vm, backup.vmdef), isSound = may && backup.flaw === "";
+    const isCharged = backup.charged !== undefined && scope?.limits?.disk !== undefined;
     return [
       { label: "Restore", may: isSound, run: () => restore(backup) },
       { label: "Restore as new", may: isSound, run: () => restoreAsNew(backup) },
-      { label: "Files", may: isSound && "admin", run: () => browse(backup) },
+      { label: "Files", may: isSound && (scope?.file_restore || "admin"), run: () => browse(backup) },
       { label: "Verify", may, run: () => verify(backup) },
       { label: "Upload", may: isSound && targets.length > 0, run: () => upload(backup, targets) },
-      { label: "Delete", may: "admin", isDangerous: true, run: () => remove(backup, value?.items ?? []) },
+      {
+        label: "Delete",
+        may: isCharged && may || "admin",
+        isDangerous: true,
+        run: () => remove(backup, value?.items ?? []),
+      },
     ];
   };
   return (
@@ -70,10 +77,10 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
           </>
         )],
         ["Kind", kindOf],
-        ["On storage", ({ disks, pool }) => (
+        ["On storage", ({ disks, pool, charged }) => (
           <>
             {amount(disks.reduce((sum, { physical }) => sum + physical, 0))}
-            <span class="hint">{pool}</span>
+            <span class="hint">{pool}{charged && ", counts towards the quota"}</span>
           </>
         )],
         ["State", stateOf],

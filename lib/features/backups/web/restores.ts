@@ -15,6 +15,7 @@ import { type Call, call, type PlannedCall, type Preview } from "../../../page/l
 import { carryOut, until } from "../../../page/live/changes.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { advise, creating, readVm, updating } from "../../../page/actions/definitions.ts";
+import type { Net } from "../../../model/vm.ts";
 
 export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth">;
 
@@ -49,6 +50,7 @@ export function restoringAsNew(
     readonly pool: string | undefined;
     readonly host: string | undefined;
     readonly start: boolean;
+    readonly nets: readonly Net[] | undefined;
   },
 ): PlannedCall {
   const { vm: uuid } = backup;

@@ -103,8 +103,15 @@ async function describe(
   const preset = given.string("preset");
   const input = preset === undefined ? given : given.withDefaults(await presetFlags(cluster, preset));
   if (!input.flag("net") && choices.network === "") {
-    const options = [...choices.networks, "bridge=NAME"].join(", ");
-    throw new VirtxError("invalid", `Choose a network with --net: ${options}`);
+    // A bridge may be the hosts' own LAN, so a team is only told of those that it was granted.
+    const { scope } = await cluster.call("GET /whoami");
+    const options = [...choices.networks, ...choices.bridges ?? (scope ? [] : ["bridge=NAME"])].join(", ");
+    throw new VirtxError(
+      "invalid",
+      options
+        ? `Choose a network with --net: ${options}`
+        : "You have no network; ask an administrator to grant one",
+    );
   }
   const defaults = {
     cpus: [DEFAULT_CPUS],

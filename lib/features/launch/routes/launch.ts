@@ -22,6 +22,9 @@ const LaunchChoices = z.object({
     }).openapi("LaunchImage"),
   ),
   networks: z.array(text("A managed network that the caller may use")),
+  bridges: z.array(text("Such as bridge=br0")).optional().describe(
+    "The other grants of the caller's scope. Absent if it may use every bridge",
+  ),
   network: text("The default network; empty if the caller has to choose"),
   creates_network: flag("Whether a launch would create the default network"),
 }).openapi("LaunchChoices");

@@ -2,11 +2,10 @@
 import type { RouteContext } from "../../../api/route_context.ts";
 import type { FeatureHost } from "../../../daemon/feature.ts";
 import type { Principal, User } from "../../../model/access/principal.ts";
-import { isGivenTo } from "../../../api/pipeline/token_scope.ts";
 import type { DefinitionVerdict, LaunchChoices } from "../../../model/api.gen.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
 import { ignoring, orRefusal, VirtxError } from "../../../model/error.ts";
-import { networkOf } from "../../../model/network.ts";
+import { NETWORK_NAME, networkOf } from "../../../model/network.ts";
 import { allDisks, isProvisioned, ownsStorage, type VmCreateOptions } from "../../../model/vm.ts";
 import { methodsOf } from "../../../std/methods_of.ts";
 import { requireNone } from "../../../vm/changes/obstacles.ts";
@@ -36,7 +35,7 @@ export class Launcher {
   readonly #images: LaunchImages;
 
   constructor(
-    private readonly api: Pick<RouteContext, "vms" | "forwarder">,
+    private readonly api: Pick<RouteContext, "vms" | "forwarder" | "grants">,
     private readonly host: Pick<FeatureHost, "core" | "context" | "apiPorts">,
     private readonly stopping: AbortSignal,
   ) {
@@ -44,21 +43,18 @@ export class Launcher {
   }
 
   async choices(by: Principal | undefined): Promise<LaunchChoices> {
-    const { networkSetup, networks: permissions } = this.host.apiPorts;
     const user = userOf(by);
-    const all = await networkSetup?.names() ?? [];
-    const networks: string[] = [];
-    for (const name of all.toSorted()) {
-      if (!user?.scope || isGivenTo(user, (await permissions?.permissionsOf(name))?.users ?? [])) {
-        networks.push(name);
-      }
-    }
-    const onlyNetwork = networks.length === 1 ? networks[0] : undefined;
+    const all = await this.host.apiPorts.networkSetup?.names() ?? [];
+    const usable = user?.scope ? await this.api.grants.usable(user) : all;
+    const hasGrant = user?.scope?.networks !== undefined;
+    const createsNetwork = all.length === 0 && !hasGrant;
+    const onlyNetwork = usable.length === 1 ? usable[0] : undefined;
     return {
       images: await this.#images.list(user),
-      networks,
-      network: all.length === 0 || networks.includes(DEFAULT_NETWORK) ? DEFAULT_NETWORK : onlyNetwork ?? "",
-      creates_network: all.length === 0,
+      networks: all.filter((name) => usable.includes(name)).sort(),
+      ...hasGrant && { bridges: usable.filter((grant) => !NETWORK_NAME.test(grant)) },
+      network: createsNetwork || usable.includes(DEFAULT_NETWORK) ? DEFAULT_NETWORK : onlyNetwork ?? "",
+      creates_network: createsNetwork,
     };
   }
 

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { definitionFromFlags } from "../../../cli/definition/flags.ts";
-import type { LaunchOptions } from "../../../model/api.gen.ts";
+import type { LaunchChoices, LaunchOptions } from "../../../model/api.gen.ts";
 import type { Vmdef } from "../../../model/vm.ts";
-import { advise } from "../../../page/actions/definitions.ts";
+import { advise, anyHost } from "../../../page/actions/definitions.ts";
 import { ask } from "../../../page/live/api.ts";
 import { type Call, call } from "../../../page/live/calls.ts";
 import { go, place } from "../../../page/live/location.ts";
@@ -16,6 +16,9 @@ import { sizeWord } from "../../../page/screens/form_parts.tsx";
 import { DEFAULT_CPUS, DEFAULT_MEMORY, findImage, freeName } from "../model/defaults.ts";
 import { type Missing, withoutMissing } from "../model/definition.ts";
 import { SizeField } from "../../../page/widgets/units.tsx";
+import { grantOf, parseGrant } from "../../../model/access/network_grant.ts";
+import { segmentTitle } from "../../../page/parts/network_choices.ts";
+import { networkOf } from "../../../model/network.ts";
 
 /** No image can have this name. */
 const OTHER_RELEASE = "*";
@@ -27,7 +30,7 @@ export async function showLaunchForm(): Promise<void> {
     loadStyles("objects.css"),
   ]);
   const images = choices.images.filter(({ present }) => present || cluster.may("admin"));
-  const networks = choices.creates_network ? [choices.network] : choices.networks;
+  const networks = await networksOf(choices);
   if (images.length === 0 || networks.length === 0) {
     const lacking = images.length === 0
       ? "download a distribution by launching it once"
@@ -45,12 +48,13 @@ export async function showLaunchForm(): Promise<void> {
       release: "",
       name: "",
       key: "",
+      password: "",
       cpus: DEFAULT_CPUS,
       memory: DEFAULT_MEMORY,
       disk: "",
-      net: choices.network || (networks[0] ?? ""),
+      net: networks.includes(choices.network) ? choices.network : networks[0] ?? "",
     },
-    fields: ({ image, release }) => [
+    fields: ({ image, release, password }) => [
       {
         key: "image",
         label: "System",
@@ -74,8 +78,14 @@ export async function showLaunchForm(): Promise<void> {
         label: "Public SSH key",
         issue: "--ssh-key",
         rows: 3,
-        isRequired: true,
+        isRequired: !password,
         hint: "Paste ~/.ssh/id_ed25519.pub. If you have none, run ssh-keygen -t ed25519.",
+      },
+      {
+        key: "password",
+        label: "Password",
+        type: "password",
+        hint: "For the console. With a password, the key is optional.",
       },
       { key: "cpus", label: "vCPUs", isHalf: true, isRequired: true },
       { key: "memory", label: "Memory", widget: SizeField, isHalf: true, isRequired: true },
@@ -86,7 +96,15 @@ export async function showLaunchForm(): Promise<void> {
         isHalf: true,
         placeholder: image === OTHER_RELEASE ? "" : `${Math.ceil(findImage(images, image).disk / 1024)}`,
       },
-      { key: "net", label: "Network", isHalf: true, options: networks.map((name) => [name, name] as const) },
+      {
+        key: "net",
+        label: "Network",
+        isHalf: true,
+        options: networks.flatMap((net) => {
+          const segment = parseGrant(net);
+          return segment ? [[net, networkOf(segment) ?? segmentTitle(segment)] as const] : [];
+        }),
+      },
     ],
     plan(values) {
       const image = findImage(images, values.image === OTHER_RELEASE ? values.release : values.image);
@@ -97,28 +115,38 @@ export async function showLaunchForm(): Promise<void> {
         disk: values.disk ? [sizeWord(values.disk)] : [],
         net: [values.net],
       };
+      const keys = values.key.trim().split(/\s*\n\s*/).filter(Boolean);
+      const login = [keys.length > 0 && "key", values.password && "password"].filter(Boolean).join(" and ");
+      if (!login) throw new Error("Enter an SSH key or a password.");
+      const createsNetwork = choices.creates_network && values.net === choices.network;
       const vmdef = definitionFromFlags({
         ...hardware,
         name,
         image: image.name,
         imageSizes: new Map([[image.name, image.disk]]),
-        cloudInit: { user: image.user, ssh_keys: values.key.trim().split(/\s*\n\s*/) },
+        cloudInit: { user: image.user, ssh_keys: keys },
+        password: values.password || undefined,
       });
       return {
-        call: launching(vmdef, { image: !image.present, network: choices.creates_network }),
-        words: ["launch", image.name, name, ...flags(hardware)],
+        call: launching(vmdef, { image: !image.present, network: createsNetwork }),
+        words: [
+          "launch",
+          image.name,
+          name,
+          ...flags({ ...hardware, "password-file": values.password && "FILE" }),
+        ],
         effects: [
           !image.present && `${image.title} is downloaded from ${URL.parse(image.url)?.host}.`,
-          choices.creates_network && `The private network ${values.net} is created.`,
-          `${name} starts with your key for the user ${image.user}.`,
+          createsNetwork && `The private network ${values.net} is created.`,
+          `${name} starts with your ${login} for the user ${image.user}.`,
         ],
         done: `${name} was launched.`,
       };
     },
-    after({ vm = "", isUndone }) {
+    after({ vm = "", isUndone }, { key }) {
       if (place.value !== openedAt || dialog.value) return; // the user has moved on
       go(`/ui/vms/${vm}`);
-      if (isUndone) return;
+      if (isUndone || !key.trim()) return;
       const name = cluster.vms.get(vm)?.name ?? vm;
       showReport(
         `${name} is running`,
@@ -131,12 +159,25 @@ export async function showLaunchForm(): Promise<void> {
   });
 }
 
+/** As values of --net. A bridge may be the hosts' own LAN, so a team is only offered those it was granted. */
+async function networksOf(
+  { networks, bridges = [], network, creates_network }: LaunchChoices,
+): Promise<readonly string[]> {
+  const managed = creates_network && cluster.may("admin") ? [network] : networks;
+  const uuid = anyHost();
+  if (cluster.link.user?.scope || !uuid) return [...managed, ...bridges];
+  const { items } = await ask("GET /hosts/{uuid}/networks", { uuid }).catch(() => ({ items: [] }));
+  return [...managed, ...items.filter((net) => !networkOf(net)).map(grantOf)];
+}
+
 function launching(wanted: Vmdef, missing: Missing): Call {
   const placed = async (signal?: AbortSignal): Promise<LaunchOptions> => {
     const { vmdef, verdict } = await advise({ vmdef: withoutMissing(wanted, missing), host: "" }, signal);
     return {
       vmdef: { ...wanted, osdisk: { ...wanted.osdisk, path: vmdef.osdisk.path } },
       host: verdict.host,
+      // Cloud images take a password only at the console.
+      ...!wanted.cloud_init?.ssh_keys?.length && { ssh_timeout: 0 },
     };
   };
   return {

@@ -20,6 +20,7 @@ import * as z from "../../../wire/zod.ts";
 import type { Rule } from "../model/rules.ts";
 import { FIREWALLS, NETWORKS } from "../server/objects.ts";
 import { Deferring, type NetworkRoutes, READING, Replacing, STEP_PATH, valid } from "./common.ts";
+import type { NetworkGrants } from "../../../api/pipeline/network_grants.ts";
 
 const Shown = NetworkSchema.extend({ bridge: text("A NIC joins the network as a NIC on this bridge") })
   .openapi("ManagedNetwork");
@@ -66,7 +67,7 @@ const GroupOptions = z.strictObject({
   .partial().openapi("FirewallOptions");
 
 /** Operations on managed networks and firewall groups. Any host answers. */
-export function addNetworkOperations(routes: NetworkRoutes): void {
+export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrants): void {
   const { endpoints, stored, administer, o: { networks } } = routes;
   const shown = (network: Network): object => ({ ...network, bridge: bridgeOf(network.name) });
 
@@ -202,7 +203,10 @@ export function addNetworkOperations(routes: NetworkRoutes): void {
       summary: "Delete an unused network",
       kind: NETWORKS,
     },
-    (all, { name }, how) => all.deleteNetwork(name, how),
+    (all, { name }, how) => {
+      grants.requireUngranted("networks", name);
+      return all.deleteNetwork(name, how);
+    },
   );
   routes.addChange(
     {
@@ -213,7 +217,10 @@ export function addNetworkOperations(routes: NetworkRoutes): void {
       summary: "Delete an unused firewall group",
       query: Deferring,
     },
-    (all, { name }, how) => all.deleteFirewall(name, how),
+    (all, { name }, how) => {
+      grants.requireUngranted("firewalls", name);
+      return all.deleteFirewall(name, how);
+    },
   );
 
   endpoints.add(

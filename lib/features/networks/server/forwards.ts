@@ -2,7 +2,7 @@
 import * as z from "zod";
 import { managedNicsIn } from "../../../host/nics.ts";
 import type { User } from "../../../model/access/principal.ts";
-import { isInScope, matchesPattern } from "../../../model/access/vm_scope.ts";
+import { isInScope } from "../../../model/access/vm_scope.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { byName } from "../../../std/by_name.ts";
 import { isSameData } from "../../../std/json.ts";
@@ -25,6 +25,7 @@ import { originsOf, tagsIn } from "./membership.ts";
 import { type Change, existing, type Rollout } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
 import { EXTRA_ADDRESSES } from "./objects.ts";
+import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 
 /** Each port of a range that maps to other ports is an element in nftables. */
 const SHIFTED_PORTS_MAX = 1_024;
@@ -128,7 +129,7 @@ export class Forwards {
     const deny = (why: string): never => {
       throw new VirtxError("denied", `This is not allowed: ${why}`);
     };
-    const { scope, group, name } = operator;
+    const { scope } = operator;
     const { users = [], forward_ports = [] } = networks.get(forward.network) ?? {};
     const away = this.o.remoteVms.cached.get(forward.vm);
     const vm = this.o.inventory.vm(forward.vm) ?? (away?.isReleased ? undefined : away);
@@ -136,10 +137,7 @@ export class Forwards {
     if (scope && (vm ? !isInScope(vm, scope) : this.o.isUnsure())) {
       deny(`port forward "${forward.name}" leads to a VM outside your token's scope`);
     }
-    if (
-      scope &&
-      !users.some((pattern) => matchesPattern(group === undefined ? name : `group:${group}`, pattern))
-    ) {
+    if (!mayUseNetwork(operator, forward.network, users)) {
       deny(`network "${forward.network}" is not given to your token`);
     }
     if (!isWildcard(forward.listen)) deny("a listen address needs the role admin");

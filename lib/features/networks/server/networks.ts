@@ -16,6 +16,8 @@ import { agentPaths } from "../../../model/network_agent.ts";
 import type { HostNetworks } from "./host_networks.ts";
 import type { HostNetworksOptions, NetworkObjects } from "./options.ts";
 import { managedNic, managedNicsIn } from "../../../host/nics.ts";
+import type { User } from "../../../model/access/principal.ts";
+import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 
 /** The way into managed networks. Their code is only loaded on hosts of a cluster that has one. */
 export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDisposable {
@@ -77,6 +79,21 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
 
   async receive(vm: string, nics: readonly ManagedNic[]): Promise<void> {
     await (await this.host()).receive(vm, nics);
+  }
+
+  async usableBy(user: User): Promise<readonly string[]> {
+    const all = await this.o.networks.all(() => undefined);
+    return [...all.values()].filter(({ name, users }) => mayUseNetwork(user, name, users)).map(({ name }) =>
+      name
+    ).sort();
+  }
+
+  async visibleTo(user: User): Promise<ReadonlySet<string>> {
+    return await (await import("./visibility.ts")).visibleTo(user, this.o);
+  }
+
+  async hasFirewall(group: string): Promise<boolean> {
+    return await this.o.firewalls.find(group) !== undefined;
   }
 
   async permissionsOf(name: string): ReturnType<NetworkPermissions["permissionsOf"]> {

@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { call, readTagged, useListed } from "../../../page/live/calls.ts";
 import { confirmed, twoLines } from "../../../page/objects/common.tsx";
-import { showForm } from "../../../page/parts/form_dialog.tsx";
+import { showForm, showReport } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { ask } from "../../../page/live/api.ts";
 import { countIn, parsed, uuidOf } from "../../../page/objects/values.ts";
@@ -12,6 +12,7 @@ import { defaultName, listenerText, targetPorts } from "../model/forwards.ts";
 import { VmField } from "../../../page/widgets/vms.tsx";
 import { useAbsence } from "../../../page/live/absences.ts";
 import { macOf } from "../../../cli/definition/nets.ts";
+import { cluster } from "../../../page/live/store.ts";
 
 export const ADD_FORWARD: Offer = { label: "Add port forward", may: "operator", run: () => edit() };
 
@@ -61,7 +62,15 @@ export function Forwards(): JSX.Element {
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /port-forwards/{name}", { name: old }) : undefined;
   const now = read?.value;
-  const networks = (await ask("GET /networks", {})).items.filter(({ nat }) => nat).map(({ name }) => name);
+  const isAdmin = cluster.may("admin");
+  const granted = cluster.link.user?.scope && (await ask("GET /launch", {})).networks;
+  const networks = (await ask("GET /networks", {})).items.filter(({ nat, forward_ports }) =>
+    nat && (isAdmin || forward_ports?.length)
+  )
+    .map(({ name }) => name).filter((name) => granted?.includes(name) ?? true);
+  if (!old && !isAdmin && networks.length === 0) {
+    return showReport("Add a port forward", <p>Ask an administrator for ports that you may forward.</p>);
+  }
   showForm({
     title: old ? `Edit port forward ${old}` : "Add a port forward",
     action: old ? "Save" : "Add forward",
@@ -89,8 +98,7 @@ async function edit(old?: string): Promise<void> {
       { key: "ports", label: "Port or range", hint: "Or a list: 80,443", isRequired: true, isHalf: true },
       { key: "vm", label: "Target VM", widget: VmField, isRequired: true, isHalf: true },
       { key: "target_port", label: "Target port", placeholder: "The same", isHalf: true },
-      !old &&
-      {
+      !old && isAdmin && {
         key: "listen",
         label: "Listen address",
         placeholder: "All host addresses",

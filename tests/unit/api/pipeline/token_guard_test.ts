@@ -373,7 +373,11 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
       await admin.does(`PUT /vms/${vm}`, sized(next));
     }
     const revert = `POST /vms/${vm}/snapshots/revert`;
-    await pink.isRefused(revert, { name: "large", definition: true }, /at most 128/);
+    await pink.isRefused(
+      revert,
+      { name: "large", definition: true },
+      /192 MiB requested, 64 MiB of 128 MiB left/,
+    );
     await blue.isRefused(revert, { name: "small", definition: true });
     await pink.does(revert, { name: "large" });
     await pink.isRefused(revert, { name: "small", id: "other" }, /replaced meanwhile/, 422);
@@ -429,7 +433,8 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     const green = await team("green", scope);
     assert.deepEqual(await green.does("GET /whoami"), { name: "green", role: "operator", scope });
     const vm = await green.does("POST /vms", defined("green", disk(file("a"), NEW)));
-    const swapped = defined("green", disk(file("b"), NEW)), overQuota = /detached disks have 8/;
+    const swapped = defined("green", disk(file("b"), NEW)),
+      overQuota = /8 MiB requested, 4 MiB of 20 MiB left/;
     await green.isRefused(`PUT /vms/${vm}`, swapped, overQuota);
     await green.does(`PUT /vms/${vm}?dry_run=true`, { ...swapped, deletestorage: true });
     await green.does(`PUT /vms/${vm}`, defined("green"));
@@ -449,10 +454,14 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
         disk(file("b"), how),
         disk(file("c"), { ...NEW, size: 1 }),
       );
-      await green.isRefused(`PUT /vms/${vm}`, both, /would have 25/);
+      await green.isRefused(
+        `PUT /vms/${vm}`,
+        both,
+        /1 MiB requested, 0 MiB of 20 MiB left .disks 16 MiB, detached disks 8 MiB/,
+      );
     }
     await green.does(`DELETE /vms/${vm}`, { deletestorage: true });
     await green.does("POST /vms", { vmdef: { ...SMALL_VMDEF, osdisk: disk(file("a")) } });
-    await green.isRefused(await restoring(vm), undefined, /other VMs have 8, and this one would have 16/);
+    await green.isRefused(await restoring(vm), undefined, /16 MiB requested, 12 MiB of 20 MiB left/);
   });
 });

@@ -290,10 +290,16 @@ Deno.test("the VMs of a token have no more together than it allows, also if seve
   };
   assert.match(
     await refusal(await create(definition("big", { size: 33 }))),
-    /at most 40 MiB of disks; its other VMs have 8, and this one would have 33/,
+    /^Disk quota exceeded: 33 MiB requested, 32 MiB of 40 MiB left/,
   );
-  assert.match(await refusal(await create(definition("big", { memory: 4_096 }), b)), /4096 MiB of memory/);
-  assert.match(await refusal(await create(definition("big", { cores: 4 }))), /4 vCPUs; its other VMs have/);
+  assert.match(
+    await refusal(await create(definition("big", { memory: 4_096 }), b)),
+    /^Memory quota exceeded: 4 GiB requested, .* of 4 GiB left$/,
+  );
+  assert.match(
+    await refusal(await create(definition("big", { cores: 4 }))),
+    /^vCPU quota exceeded: 4 requested, 3 of 4 left$/,
+  );
 
   const answers = await Promise.all(["x1", "x2", "x3", "x4", "x5"].map((name) => create(definition(name))));
   assert.deepEqual(answers.map(({ status }) => status).toSorted(), [201, 201, 201, 403, 403]);
@@ -301,7 +307,7 @@ Deno.test("the VMs of a token have no more together than it allows, also if seve
   const update = async (vmdef: Vmdef) =>
     await ask(a, "PUT", `/vms/${created}`, { vmdef, deletestorage: false });
   const { def } = await (await ask(a, "GET", `/vms/${created}`)).json();
-  assert.match(await refusal(await update({ ...def, cpudef: { ...def.cpudef, cores: 2 } })), /vCPUs/);
+  assert.match(await refusal(await update({ ...def, cpudef: { ...def.cpudef, cores: 2 } })), /vCPU quota/);
   const racing = { vmdef: { ...def, memory: { ...def.memory, total: 1 } }, apply: "next" };
   assert.match(await refusal(await ask(a, "PUT", `/vms/${created}`, racing)), /without --apply/);
   assert.equal((await update({ ...def, memory: { ...def.memory, total: 256 } })).status, 204);
@@ -313,7 +319,7 @@ Deno.test("the VMs of a token have no more together than it allows, also if seve
   // An administrator gives the team more than it may have.
   assert.equal((await a.call("POST", "/vms", { vmdef: definition("extra"), host: "" })).status, 201);
   const booted = await ask(a, "POST", `/vms/${created}/runstate/boot`);
-  assert.match(await refusal(booted), /at most 4 VMs; its other VMs have 4, and this one has 1/);
+  assert.match(await refusal(booted), /^VM quota exceeded: 5 of 4 used$/);
   assert.equal((await ask(a, "DELETE", `/vms/${created}`)).status, 204);
 });
 
@@ -336,7 +342,7 @@ Deno.test("a change that takes long counts for the limits of its token, and dela
   assert.ok(await settlesWithin(60_000, quick), "it waits for the first change");
   assert.equal((await quick).status, 201);
   const { status, detail } = await (await create("third")).json();
-  assert.deepEqual([status, /other VMs have 3/.test(detail)], [403, true], detail);
+  assert.deepEqual([status, /1 requested, 0 of 3 left/.test(detail)], [403, true], detail);
   written.resolve();
   assert.equal((await slow).status, 201);
   assert.equal((await create("third")).status, 403);

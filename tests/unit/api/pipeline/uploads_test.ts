@@ -92,9 +92,9 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
 
   await t.step("uploads and images count, also when they unpack to more", async () => {
     const announce = (mib: number) => blue(`PUT /uploads/v?file=a&size=${mib * MIB}&dry_run=true`);
-    await assert.rejects(announce(11), /this file has 11/);
+    await assert.rejects(announce(11), /11 MiB requested/);
     const from = await upload(blue, "a.raw", randomBytes(6 * MIB));
-    await assert.rejects(announce(5), /images and uploads have 6/);
+    await assert.rejects(announce(5), /images and uploads 6 MiB/);
     await blue("POST /images", { name: "big", from });
     await assert.rejects(blue("POST /images", { name: "two", from }), /takes more than the 3 MiB/);
     await blue("DELETE /uploads");
@@ -103,7 +103,7 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
       blue("POST /images", { name: "two", from: packed }),
       /unpacks to more than the 3 MiB/,
     );
-    await assert.rejects(blue("POST /vms", defined("blue", { size: 3 })), /images and uploads have 8/);
+    await assert.rejects(blue("POST /vms", defined("blue", { size: 3 })), /images and uploads 8 MiB/);
     await blue("DELETE /images/big");
     await blue("DELETE /uploads");
     await announce(10);
@@ -124,7 +124,7 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
     await assert.rejects(imported("blue2", 6, { uuid: PROXMOX_UUID }), /cannot choose a UUID/);
     await assert.rejects(imported("blue2", 6, { restore_domain: true }), /XML needs the admin role/);
     await imported("blue2");
-    await assert.rejects(imported("blue3"), /other VMs have 6/);
+    await assert.rejects(imported("blue3"), /disks 6 MiB/);
     await blue("DELETE /uploads");
   });
 

@@ -6,10 +6,10 @@ import { PRIVACY_RULES } from "../../../../lib/api/privacy/routes.ts";
 import { DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { run } from "../../../support/run.ts";
 import { EventReader } from "../../../support/event_reader.ts";
-import { SecuredDaemon, type SecuredDaemonOptions } from "../../../support/secured_daemon.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { CLUSTER } from "../../pki/support/credentials.ts";
+import { teamScene } from "../../../support/team_scene.ts";
 
 const NEW = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
 const BLUE = { name: "team", value: "blue" };
@@ -20,6 +20,7 @@ const NOBODY = numberedUuid(404);
 interface Route {
   readonly operationId: string;
   readonly "x-virtx-access": string;
+  readonly "x-virtx-teams"?: string;
   readonly parameters?: readonly { name: string; in: string; required?: boolean }[];
   readonly requestBody?: { content: Record<string, { example?: unknown }> };
 }
@@ -28,43 +29,8 @@ function defined(name: string, more: object = {}) {
   return { vmdef: { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, NEW), ...more } };
 }
 
-async function scene(options?: SecuredDaemonOptions) {
-  await using held = new AsyncDisposableStack();
-  const host = held.use(await SecuredDaemon.start(options));
-  const client = held.use(Deno.createHttpClient({ caCerts: [host.authority.certificate] }));
-  const userOf = (token: string) => {
-    const open = (line: string, body?: unknown) => {
-      const [method = "", path] = line.split(" ");
-      const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json" };
-      return fetch(host.url + path, { client, method, headers, body: JSON.stringify(body) });
-    };
-    const send = async (line: string, body?: unknown) => {
-      const response = await open(line, body);
-      const { status, headers } = response;
-      return {
-        status,
-        text: await response.text(),
-        headers: `${headers.get("warning")} ${headers.get("link")}`,
-      };
-    };
-    const does = async (line: string, body?: unknown) => {
-      const { status, text } = await send(line, body);
-      assert.ok(status < 300, `${line}: ${text}`);
-      return JSON.parse(text || "null");
-    };
-    return { open, send, does };
-  };
-  const admin = userOf(await host.createToken("root", "admin"));
-  const team = async (name: string, scope: object, role = "operator") => {
-    const request = { name, role, expires: Date.now() + 3_600_000, scope };
-    return userOf((await admin.does("POST /tokens", request)).token);
-  };
-  const moved = held.move();
-  return { host, admin, team, userOf, [Symbol.asyncDispose]: () => moved.disposeAsync() };
-}
-
 Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
-  await using all = await scene();
+  await using all = await teamScene();
   const { admin, team } = all;
   const blue = await team("blue", { custom: BLUE, private: true });
   const red = await team("red", { custom: RED });
@@ -97,7 +63,29 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
   const { id: entry } = (await admin.does("GET /trash")).items.find(({ vm }: { vm: string }) => vm === gone);
   const addresses: string[] = (await admin.does("GET /networks/lan/addresses")).items
     .find(({ vm }: { vm: string }) => vm === live).addresses.map((address: string) => `${address}"`);
-  const secrets = ["crimson", live, running, gone, operation, entry, RED_MAC, ...addresses];
+  await admin.does("POST /firewalls/crimson-fw", { rules: [], tags: ["team=red"] });
+  await admin.does("POST /networks/crimson-net", { users: ["crimson-ci"], firewall: "crimson-fw" });
+  await admin.does("PUT /networks/lan", { users: ["*", "crimson-ci"] });
+  const peers = ["network:crimson-net", "group:crimson-fw", "tag:team=red"];
+  await admin.does("PUT /firewalls/lan", {
+    rules: peers.map((remote) => ({ direction: "in", protocol: "any", remote, description: "crimson" })),
+    tags: ["team=red"],
+  });
+  await admin.does("PUT /defaults/presets/tagged", { flags: { custom: ["team=red"] } });
+  await admin.does("PUT /defaults/presets/wired", { flags: { net: ["crimson-net"] } });
+  await admin.does("PUT /stack-members/network%2Fcrimson-net", { stack: "shop" });
+  const secrets = [
+    "crimson",
+    "team=red",
+    '"red"',
+    live,
+    running,
+    gone,
+    operation,
+    entry,
+    RED_MAC,
+    ...addresses,
+  ];
   /** What an answer tells beyond the request. */
   const told = ({ text, headers }: { text: string; headers: string }, request = "") =>
     secrets.filter((secret) => !request.includes(secret) && (text + headers).includes(secret));
@@ -106,7 +94,8 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
   const routes = Object.entries<Record<string, Route>>(paths).flatMap(([path, methods]) =>
     Object.entries(methods).map(([method, route]) => ({ ...route, line: `${method.toUpperCase()} ${path}` }))
   ).filter((route) =>
-    ["viewer", "operator"].includes(route["x-virtx-access"]) || /^GET \/(readyz|openapi)/.test(route.line)
+    ["viewer", "operator"].includes(route["x-virtx-access"]) || route["x-virtx-teams"] ||
+    /^GET \/(readyz|openapi)/.test(route.line)
   );
   const requestOf = ({ line, parameters = [], requestBody }: typeof routes[number], uuid: string) => {
     const values: Record<string, string> = {
@@ -156,8 +145,26 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
     // The scene has something to hide.
     const expected = "VmList VmGet OperationList OperationGet Metrics TrashList BackupList VmBackupList " +
       "ImageList StorageList HostFigures NetworkAddresses NetworkUsers FirewallUsers PortForwardList " +
-      "PortForwardGet BackupJobList";
+      "PortForwardGet BackupJobList NetworkList NetworkGet FirewallList FirewallGet DefaultsGet StackMemberList";
     assert.deepEqual(expected.split(" ").filter((id) => !telling.has(id)), []);
+  });
+
+  await t.step("a hidden network or group reads like a missing one", async () => {
+    const paths = [
+      "/networks/@-net",
+      "/networks/@-net/vms",
+      "/networks/@-net/addresses",
+      "/firewalls/@-fw",
+      "/firewalls/@-fw/vms",
+      "/firewalls/@-fw/status",
+    ];
+    for (const path of paths) {
+      const hidden = JSON.parse((await blue.send(`GET ${path.replace("@", "crimson")}`)).text);
+      const missing = JSON.parse((await admin.send(`GET ${path.replace("@", "absent")}`)).text);
+      assert.deepEqual([hidden.status, hidden.detail], [404, missing.detail.replace("absent", "crimson")]);
+    }
+    assert.deepEqual((await blue.does("GET /networks/lan")).users, ["*"]);
+    assert.equal((await blue.does("GET /firewalls/lan")).rules.length, peers.length);
   });
 
   await t.step("every rule is for a route that exists", () => {
@@ -242,7 +249,7 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
 });
 
 Deno.test("snapshots count towards a disk quota, whose usage the team can read", async () => {
-  await using all = await scene();
+  await using all = await teamScene();
   const { host, admin, team } = all;
   const limits = { vms: 2, disk: 20 };
   const blue = await team("blue", { custom: BLUE, limits });
@@ -277,12 +284,15 @@ Deno.test("snapshots count towards a disk quota, whose usage the team can read",
   await blue.does(`POST /vms/${vm}/snapshots`, { name: "one" });
   const { used, space } = await admin.does("GET /quota?token=blue");
   assert.deepEqual([space.snapshots, used.disk], [7, 15]);
-  assert.match((await blue.send("POST /vms", defined("azure2"))).text, /would have 8; snapshots have 7/);
+  assert.match(
+    (await blue.send("POST /vms", defined("azure2"))).text,
+    /8 MiB requested, 5 MiB of 20 MiB left/,
+  );
   await write();
   for (const line of [`POST /vms/${vm}/snapshots`, `POST /vms/${vm}/snapshots?dry_run=true`]) {
     const { status, text } = await blue.send(line, { name: "two" });
     assert.equal(status, 403, text);
-    assert.match(text, /its disks have 8, and this snapshot would have 7; snapshots have 7/);
+    assert.match(text, /7 MiB requested, 5 MiB of 20 MiB left .disks 8 MiB, snapshots 7 MiB/);
   }
 
   await blue.does(`DELETE /vms/${vm}`, { deletestorage: true });
@@ -290,7 +300,7 @@ Deno.test("snapshots count towards a disk quota, whose usage the team can read",
   const restore = `POST /trash/${(await blue.does("GET /trash")).items[0].id}/restore`;
   assert.match(
     (await blue.send(restore)).text,
-    /other VMs have 8, and this one would have 8; snapshots have 7/,
+    /15 MiB requested, 12 MiB of 20 MiB left/,
   );
   await blue.does(`DELETE /vms/${other}`, { deletestorage: true });
   await blue.does(restore);
@@ -304,7 +314,7 @@ Deno.test("snapshots count towards a disk quota, whose usage the team can read",
 Deno.test("a disk quota from 0.3 ignores snapshots until it is resized", async () => {
   const { text, id, hash } = newToken();
   const scope = { name: "navy*", limits: { disk: 16 } };
-  await using started = await scene({
+  await using started = await teamScene({
     async prepare(root, { key }) {
       const token = { id, hash, name: "old", created: Date.now(), expires: Date.now() + 3_600_000, by: "" };
       const list = signList(
@@ -329,15 +339,15 @@ Deno.test("a disk quota from 0.3 ignores snapshots until it is resized", async (
   const { used, space } = await admin.does("GET /quota?token=old");
   assert.deepEqual([used.disk, space.ignoressnapshots], [16, true]);
   const snapshot = [`POST /vms/${vm}/snapshots`, { name: "two" }] as const;
-  assert.match((await old.send(...snapshot)).text, /a snapshot would not count for it; it does once/);
+  assert.match((await old.send(...snapshot)).text, /a snapshot would not count towards it; it does once/);
 
   await admin.does("PUT /tokens/old", { scope: { limits: { disk: 30 } } });
-  assert.match((await old.send("POST /vms", defined("navy3"))).text, /snapshots have 7/);
+  assert.match((await old.send("POST /vms", defined("navy3"))).text, /snapshots 7 MiB/);
   await old.does(...snapshot);
 });
 
 Deno.test("under --compat 0.3, no disk quota counts snapshots", async () => {
-  await using started = await scene({ args: ["--compat", "0.3"] });
+  await using started = await teamScene({ args: ["--compat", "0.3"] });
   const team = await started.team("new", { name: "navy*", limits: { disk: 16 } });
   assert.equal((await team.does("GET /quota")).space.ignoressnapshots, true);
 });

@@ -1,0 +1,163 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { managedNic } from "../../host/nics.ts";
+import { hasGrants, mayUseNetwork, neededGrants, parseGrant } from "../../model/access/network_grant.ts";
+import type { User } from "../../model/access/principal.ts";
+import type { VmScope } from "../../model/access/vm_scope.ts";
+import { staticAddresses } from "../../model/definition/cloud_init.ts";
+import { matchNets } from "../../model/definition/same_devices.ts";
+import { withKeptSettings } from "../../model/definition/settings.ts";
+import { VirtxError } from "../../model/error.ts";
+import { NETWORK_NAME, networkOf } from "../../model/network.ts";
+import type { Net, Vmdef } from "../../model/vm.ts";
+import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import { listed } from "../../std/listed.ts";
+import type { AccessControl } from "../../access/access_control.ts";
+import type { NetworkPermissions } from "./feature_ports.ts";
+import { onStorage } from "./on_storage.ts";
+
+interface NetworkGrantsOptions {
+  readonly networks: NetworkPermissions | undefined;
+  readonly storage: Responsive | undefined;
+  readonly access: Pick<AccessControl, "tokens" | "oidc"> | undefined;
+  /** The names of the hosts that know no grants. */
+  readonly olderHosts: () => readonly string[];
+}
+
+/** Decides what scoped users may connect VMs to. TokenGuard brings every definition of theirs here. */
+export class NetworkGrants {
+  constructor(private readonly o: NetworkGrantsOptions) {}
+
+  /**
+   * A VM may keep the NICs that an administrator has given it, with their addresses.
+   * @param before the VM that is changed
+   * @param original the VM that is cloned
+   * @throws VirtxError denied
+   */
+  async check(user: User, def: Vmdef, before?: Vmdef, original?: Vmdef): Promise<void> {
+    // A VLAN that the request omits may come from the earlier definition.
+    if (original) await this.#checkGranted(user, withKeptSettings(def, original));
+    await this.#checkGranted(user, withKeptSettings(def, before), before);
+    await this.#checkManaged(user, def, before);
+  }
+
+  /** The managed networks that a user may use, and the other grants. Those of the scope come first. */
+  async usable(user: User): Promise<readonly string[]> {
+    const managed = await this.#ask((networks) => networks.usableBy(user)) ?? [];
+    return [...new Set([...user.scope?.networks ?? [], ...managed])];
+  }
+
+  /** Checks the scope that an administrator gives. @throws VirtxError conflict, invalid */
+  async requireGrantable(scope: VmScope = {}): Promise<void> {
+    if (!hasGrants(scope)) return;
+    // They would reject the user, and erase it from the access list at their next change.
+    const [older] = this.o.olderHosts();
+    if (older !== undefined) {
+      throw new VirtxError(
+        "conflict",
+        `Cannot restrict networks or allow file restores until host "${older}" is upgraded`,
+      );
+    }
+    for (const name of scope.networks?.filter((grant) => NETWORK_NAME.test(grant)) ?? []) {
+      if (await this.#ask((networks) => networks.permissionsOf(name))) continue;
+      throw new VirtxError(
+        "invalid",
+        `There is no managed network "${name}"; for a bridge, write bridge=${name}`,
+      );
+    }
+    for (const name of scope.firewalls ?? []) {
+      if (await this.#ask((networks) => networks.hasFirewall(name))) continue;
+      throw new VirtxError("invalid", `There is no firewall group "${name}"`);
+    }
+  }
+
+  /** A grant must not pass to a later object of the same name. @throws VirtxError conflict */
+  requireUngranted(kind: "networks" | "firewalls", name: string): void {
+    const { tokens = [], oidc } = this.o.access ?? {};
+    const isHolder = ({ scope }: Pick<User, "scope">): boolean => scope?.[kind]?.includes(name) ?? false;
+    const holders = [
+      ...tokens.filter(isHolder).map((token) => `token "${token.name}"`),
+      ...(oidc?.groups ?? []).filter(isHolder).map((group) => `SSO group "${group.name}"`),
+    ];
+    if (holders.length === 0) return;
+    const what = kind === "networks" ? "network" : "firewall group";
+    throw new VirtxError("conflict", `Cannot delete ${what} "${name}": it is granted to ${listed(holders)}`);
+  }
+
+  /** Bridges, libvirt's networks and firewall groups are only restricted if the scope lists them. */
+  async #checkGranted(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
+    const { networks, firewalls } = user.scope ?? {};
+    const positions = matchNets(before?.nets ?? [], def.nets);
+    for (const [at, net] of def.nets.entries()) {
+      const old = before?.nets[positions[at] ?? -1];
+      const group = firewalls &&
+        net.firewall?.find((one) => !firewalls.includes(one) && !old?.firewall?.includes(one));
+      if (group) throw notGiven(`firewall group "${group}"`, firewalls ?? []);
+      if (!networks || networkOf(net)) continue;
+      const kept = before && old && [old.mac, ""].includes(net.mac) ? neededGrants(old, before.vlanid) : [];
+      const missing = neededGrants(net, def.vlanid).find((one) =>
+        !networks.includes(one) && !kept.includes(one)
+      );
+      if (missing) throw notGiven(missing, await this.usable(user));
+    }
+  }
+
+  async #checkManaged(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
+    const { nets, cloud_init } = def;
+    const wish = (settings: Vmdef["cloud_init"]): string => staticAddresses(settings).join();
+    const isReaddressed = wish(cloud_init ?? before?.cloud_init) !==
+      (nets[0]?.mac === before?.nets[0]?.mac ? wish(before?.cloud_init) : "");
+    for (const [at, net] of nets.entries()) {
+      const name = networkOf(net);
+      const old = before?.nets.find((one) => one.mac === net.mac && networkOf(one) === name);
+      const added = net.extra_ips?.filter((ip) => !old?.extra_ips?.includes(ip)) ?? [];
+      const isKept = old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed);
+      if (!name || isKept && added.length === 0) continue;
+      const network = await this.#ask((networks) => networks.permissionsOf(name));
+      if (!network || !mayUseNetwork(user, name, network.users)) {
+        throw notGiven(`network "${name}"`, await this.usable(user));
+      }
+      // The rest of the subnet belongs to other machines.
+      const nic = isKept ? undefined : managedNic(withKeptSettings(def, before), at);
+      const ip = [nic?.ip, ...added, ...nic?.guest_ips?.filter((one) => network.assigns(one)) ?? []]
+        .find((one) => one && !network.allowsAddress(one));
+      if (ip) {
+        throw new VirtxError(
+          "denied",
+          `This is not allowed: ${ip} is outside the range of network "${name}"`,
+        );
+      }
+    }
+  }
+
+  async #ask<T>(question: (networks: NetworkPermissions) => Promise<T>): Promise<T | undefined> {
+    const { networks, storage = ALWAYS_RESPONSIVE } = this.o;
+    return networks && await onStorage(storage, "check what your token may use", () => question(networks));
+  }
+}
+
+/**
+ * A template as a team can use it: NICs on other networks move to its first, or go if it has none.
+ * @param usable see {@link NetworkGrants.usable}
+ */
+export function onUsableNetworks(def: Vmdef, scope: VmScope, usable: readonly string[]): Vmdef {
+  const isUsable = (net: Net): boolean =>
+    !scope.networks && !networkOf(net) || neededGrants(net, def.vlanid).every((one) => usable.includes(one));
+  if (def.nets.every(isUsable)) return def;
+  const target = parseGrant(usable[0] ?? "");
+  const nets = def.nets.flatMap((net): Net[] => {
+    if (isUsable(net)) return [{ ...net, vlan: (net.vlan ?? def.vlanid) || undefined }];
+    const { model, label, bandwidth, firewall } = net;
+    return target
+      ? [{ ...target, model, mac: "", label, bandwidth, ...networkOf(target) && { firewall } }]
+      : [];
+  });
+  return { ...def, nets, vlanid: 0, ...!target && { boot_order: undefined, network_boot: undefined } };
+}
+
+function notGiven(what: string, usable: readonly string[]): VirtxError {
+  const choice = usable.length > 0 ? `use ${usable.join(" or ")}, or ` : "";
+  return new VirtxError(
+    "denied",
+    `This is not allowed: ${what} is not given to your token; ${choice}ask an administrator to grant it`,
+  );
+}

@@ -1,0 +1,74 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { until } from "../../scripts/lab/until.ts";
+import { CliHost, DESK } from "../lab/support/cli_host.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
+import { versionBefore } from "./support/version_before.ts";
+
+const PATIENCE_MS = 45_000;
+
+Deno.test("grants and disk quotas hold across hosts and versions", async (t) => {
+  const release = { executable: await versionBefore("425db95c") };
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab);
+  const cli = await CliHost.set(cluster);
+  const { stderr } = await cli.sh(
+    "virtx token create blue --role operator --tag team=blue --private --net none --max-disk 400MiB >token",
+  );
+  const team = `VIRTX_CONFIG=${DESK}/blue.toml virtx`;
+  await cli.must(`${team} login virt1 ${/--fingerprint \S+/.exec(stderr)?.[0]} <token`);
+  const errorOf = async (line: string): Promise<string> => (await cli.sh(line)).stderr.replace(/\s+/g, " ");
+  const create = "vm create --host virt2 --memory 64MiB --disk size=40MiB --custom team=blue";
+
+  await t.step("a snapshot's memory brings no removed NIC back", async () => {
+    await cli.must(`virtx ${create} web --net bridge=br0 --start && virtx snapshot create web then --memory`);
+    await cli.must("virtx vm kill web --yes && virtx vm update web --remove-net br0 --yes");
+    assert.match(await errorOf(`${team} snapshot revert web then --yes`), /on "br0" then, which was removed/);
+    await cli.must(`${team} snapshot revert web then --no-memory --yes`);
+  });
+
+  await t.step("apply is refused a bridge, and sees a network that another host's VM was given", async () => {
+    await cli.must(`virtx ${create} app --net bridge=br0 && virtx vm export app >app.yaml`);
+    await cli.must(`${team} apply -f app.yaml --yes && virtx vm delete app --storage --now --yes`);
+    assert.match(await errorOf(`${team} apply -f app.yaml --yes`), /bridge=br0 is not given/);
+    await cli.must(`virtx network create one && virtx network create two && virtx ${create} wired --net one`);
+    await cluster.agreed();
+    assert.equal(await cli.must(`${team} network list -o name`), "one\n");
+  });
+
+  await t.step("a running guest's backups count with what they copy", async () => {
+    await cli.must(`echo s3cret | ${team} ${create} db --password-file -`);
+    await cli.must("qemu-io -c 'write -P 7 0 30M' /vms/ds/db/disk0.qcow2 && virtx vm start db");
+    await cli.must(`${team} vm backup db`);
+    const { used } = JSON.parse(await cli.must(`${team} quota -o json`));
+    await cli.must(`virtx token update blue --max-disk ${used.disk + 10}MiB`);
+    assert.match(
+      await errorOf(`${team} vm backup db --full`),
+      /quota exceeded: 3\d MiB requested, 10 MiB left/,
+    );
+    await cli.must(`${team} vm backup db`);
+    await cli.must(`${team} backup delete db --all --yes`);
+  });
+
+  await t.step("0.4.0 rejects a granted token, and no grant is made beside it", async () => {
+    await cli.must("virtx token create plain --role operator --vms 'x*' --net none >plain");
+    await cli.must("virtx token create old --role operator --vms 'x*' --private --file-restore no >old");
+    await cluster.startDaemon(2, release);
+    await cluster.complete();
+    const status = (file: string): Promise<string> =>
+      cli.must(
+        `curl -sk -o /dev/null -w '%{http_code}' --oauth2-bearer $(cat ${file}) https://virt2:8080/vms`,
+      );
+    await until(
+      "virt2 to know the tokens",
+      async () => await status("old") === "200" || undefined,
+      PATIENCE_MS,
+    );
+    assert.deepEqual([await status("token"), await status("plain")], ["401", "401"]);
+    const isRefused = async () =>
+      /"virt2" is upgraded/.test(await errorOf("virtx token update plain --net none"));
+    await until("virt1 to refuse a grant", async () => await isRefused() || undefined, PATIENCE_MS, 1_000);
+    assert.match(await errorOf(`${team} vm backup db`), /quota/);
+  });
+});

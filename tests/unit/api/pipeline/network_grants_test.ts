@@ -1,0 +1,201 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
+import { grantAdvice, scopedUsers } from "../../../../lib/doctor/token_advice.ts";
+import { grantOf, parseGrant } from "../../../../lib/model/access/network_grant.ts";
+import { passwordDocument } from "../../../../lib/model/definition/cloud_init.ts";
+import type { Vmdef } from "../../../../lib/model/vm.ts";
+import { runInProcess } from "../../../support/cli_in_process.ts";
+import { run } from "../../../support/run.ts";
+import { teamScene } from "../../../support/team_scene.ts";
+
+function defined(name: string, ...net: readonly string[]): { readonly vmdef: Vmdef } {
+  return { vmdef: definitionFromFlags({ name, memory: "64MiB", disk: ["8MiB"], net }) };
+}
+
+Deno.test("a grant has one spelling", () => {
+  const parts = fc.constantFrom(
+    "bridge=",
+    "network=",
+    "vtx.",
+    "lan",
+    ",vlan=",
+    "0",
+    "20",
+    "5000",
+    ",",
+    ":",
+    "\n",
+  );
+  const texts = fc.array(parts, { maxLength: 4 }).map((all) => all.join(""));
+  fc.assert(
+    fc.property(texts, (text) => {
+      const segment = parseGrant(text);
+      return segment === undefined || grantOf(segment) === text;
+    }),
+    { seed: 1, numRuns: 2_000 },
+  );
+  assert.deepEqual(parseGrant("bridge=br0,vlan=20"), { name: "br0", nettype: 1, vlan: 20 });
+  assert.deepEqual(
+    ["bridge=vtx.lan", "lan,vlan=2", "bridge=br0,vlan=4095", "bridge="].filter(parseGrant),
+    [],
+  );
+});
+
+Deno.test("a password replaces no user-data unasked", () => {
+  const def = { ...defined("web").vmdef, user_data: "hidden:1" };
+  assert.throws(() => definitionFromFlags({ password: "x" }, def), /do not describe a valid VM/);
+  const { user_data } = definitionFromFlags({ password: "x", hardware: { user_data: ["none"] } }, def);
+  assert.equal(user_data, passwordDocument("x"));
+});
+
+Deno.test("a team uses what it is granted", async (t) => {
+  await using scene = await teamScene();
+  const { host, admin, team } = scene;
+  await admin.does("POST /networks/own", {});
+  for (const group of ["web", "db"]) await admin.does(`POST /firewalls/${group}`, { rules: [] });
+  const networks = ["own", "bridge=br1", "bridge=br0,vlan=20"];
+  const blue = await team("blue", { name: "blue*", private: true, networks, firewalls: ["web"] });
+  const refused = async (
+    line: string,
+    body?: unknown,
+    why: RegExp = /is not given to your token/,
+    user = blue,
+  ) => {
+    const { status, text } = await user.send(line, body);
+    assert.ok(status >= 400 && status < 500, `${line}: ${status} ${text}`);
+    assert.match(text, why, line);
+  };
+
+  await t.step("a new VM gets no other bridge, VLAN or group", async () => {
+    const ova = `${(await blue.does("GET /uploads/u")).path}/a.ova`;
+    const others = [
+      "bridge=br0",
+      "bridge=br0,vlan=21",
+      "bridge=br1,vlan=20",
+      "bridge=br0,vlan=20,trunk=30",
+      "network=br1",
+      "own,firewall=db",
+    ];
+    for (const net of others) {
+      await refused("POST /vms", defined("blue", "own", net));
+      await refused("POST /launch", defined("blue", net));
+      await refused("POST /ova/import", { ...defined("blue", net), ova });
+    }
+    await refused("POST /vms", { vmdef: { ...defined("blue", "bridge=br1").vmdef, vlanid: 5 } });
+    await blue.does("POST /vms?dry_run=true", defined("blue", ...networks, "own,firewall=web"));
+    assert.partialDeepStrictEqual(await blue.does("GET /launch"), {
+      networks: ["own"],
+      bridges: networks.slice(1),
+    });
+  });
+
+  await t.step("a VM keeps an administrator's NIC, but nothing copies it or brings it back", async () => {
+    const uuid: string = await admin.does("POST /vms", defined("blue1", "network=default"));
+    const vm = `/vms/${uuid}`;
+    const { def } = await blue.does(`GET ${vm}`);
+    const withNics = (...nets: readonly object[]) => ({ vmdef: { ...def, nets } });
+    const [nic] = def.nets;
+    await blue.does(`PUT ${vm}`, withNics({ ...nic, mac: "" }));
+    await refused(`PUT ${vm}`, withNics(nic, { ...nic, mac: "" }));
+    await refused(`PUT ${vm}`, withNics({ ...nic, vlan: 7 }));
+    await refused("POST /vms", { ...defined("blue2", "network=default"), clone_of: uuid });
+
+    await admin.does(`POST ${vm}/template`, { name: "base" });
+    assert.deepEqual((await blue.does("GET /images")).items[0].vmdef.nets.map(grantOf), ["own"]);
+
+    const { name: backup } = await blue.does(`POST ${vm}/backups`);
+    await blue.does(`POST ${vm}/restore?dry_run=true`, { backup });
+    await refused(`POST ${vm}/backups/restore`, { backup, name: "blue2" });
+    await blue.does(`POST ${vm}/backups/restore?dry_run=true`, { backup, name: "blue2", nets: [] });
+
+    await blue.does(`POST ${vm}/snapshots`, { name: "before" });
+    await blue.does(`PUT ${vm}`, withNics());
+    const revert = [`POST ${vm}/snapshots/revert`, { name: "before", definition: true }] as const;
+    await refused(...revert);
+    await admin.does(...revert);
+    await blue.does(`DELETE ${vm}`, { deletestorage: true });
+    await refused(
+      `POST /trash/${
+        (await blue.does("GET /trash")).items.find((entry: { vm: string }) => entry.vm === uuid).id
+      }/restore`,
+    );
+    await refused(`POST ${vm}/backups/restore`, { backup });
+  });
+
+  await t.step("a token without a grant keeps its reach, and doctor names it", async () => {
+    const old = await team("old", { name: "old*", private: true });
+    const create = ["POST /vms?dry_run=true", defined("old", "bridge=br0")] as const;
+    await old.does(...create);
+    const cluster = {
+      call: (line: string) => line === "GET /oidc" ? Promise.resolve({}) : admin.does(line),
+      vms: () => [],
+    };
+    const [advice] = grantAdvice(await scopedUsers(cluster as never, Date.now()) ?? assert.fail());
+    assert.match(advice?.what ?? "", /^token "old" can connect VMs to every bridge/);
+    const grant = (net: string) => runInProcess(`token update old --net ${net} --server unix:${host.socket}`);
+    assert.match((await grant("br0")).stderr, /write bridge=br0/);
+    assert.equal((await grant("none")).code, 0);
+    await refused(...create, undefined, old);
+  });
+
+  await t.step(
+    "older hosts find no granted user in the lists that they read leniently or as a whole",
+    async () => {
+      const issuer = "http://127.0.0.1:1";
+      await admin.does("PUT /oidc", {
+        issuer,
+        keys: `${issuer}/keys`,
+        client: "virtx",
+        claim: "groups",
+        roles: { viewer: [], operator: [], admin: ["ops"] },
+      });
+      const group = { role: "operator", scope: { name: "dev*", networks: ["own"] } };
+      await admin.does("PUT /oidc/groups/dev", group);
+      await team("plain", { name: "plain*", networks: [] });
+      const { limited, oidc } = JSON.parse(
+        JSON.parse(await Deno.readTextFile(host.root.at(".virtxd/access/latest.json"))).list,
+      );
+      assert.deepEqual([limited, oidc.groups, oidc.grantedGroups], [[], [], [{ name: "dev", ...group }]]);
+      await refused(
+        "DELETE /networks/own",
+        undefined,
+        /granted to token ..blue.., SSO group ..dev/,
+        admin,
+      );
+      await refused("DELETE /firewalls/web", undefined, /granted to token/, admin);
+    },
+  );
+
+  await t.step("its own backups count towards its quota, and it can delete only those", async () => {
+    const navy = await team("navy", { name: "navy*", private: true, limits: { disk: 20 } });
+    const rival = await team("rival", { name: "rival*", limits: { disk: 20 }, file_restore: true });
+    const vm = `/vms/${await navy.does("POST /vms", defined("navy"))}`;
+    await run("qemu-io", "-c", "write -P 7 0 6M", host.root.at("ds/navy/disk0.qcow2"));
+    const free = await admin.does(`POST ${vm}/backups`);
+    assert.equal((await navy.does("GET /quota")).used.disk, 8);
+    const own = await navy.does(`POST ${vm}/backups`);
+    assert.equal((await navy.does("GET /quota")).space.backups, 7);
+    for (const line of [`POST ${vm}/backups`, `POST ${vm}/backups?dry_run=true`]) {
+      await refused(line, { quota: 999 }, /disk quota exceeded: [67] MiB requested, 5 MiB left/, navy);
+    }
+    await refused("POST /vms", defined("navy2"), /5 MiB of 20 MiB left .disks 8 MiB, backups 7 MiB/, navy);
+    await navy.does(`DELETE ${vm}`, { deletestorage: true });
+    assert.deepEqual(
+      [(await navy.does("GET /quota")).used.disk, (await rival.does("GET /quota")).used.disk],
+      [7, 0],
+    );
+    for (const line of [`DELETE ${vm}/backups`, `POST ${vm}/backups/fold`]) {
+      await refused(`${line}?name=${free.name}`, undefined, /needs the admin role/, navy);
+      await refused(`${line}?name=${own.name}`, undefined, /"denied"/, rival);
+    }
+    for (const part of ["files", "file"]) {
+      const line = `GET ${vm}/backups/${part}?name=${own.name}&path=/`;
+      await refused(line, undefined, /has allowed file restores/, navy);
+      await refused(line, undefined, /"denied"/, rival);
+    }
+    await navy.does(`DELETE ${vm}/backups?name=${own.name}`);
+    assert.equal((await navy.does("GET /quota")).used.disk, 0);
+  });
+});
