@@ -4,6 +4,7 @@ import { type FaultHook, withPrefix } from "../std/fault.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { CustomField } from "../model/vm.ts";
 import type { Tree } from "../posix/tree.ts";
+import { FileMark } from "../storage/drivers/file_mark.ts";
 import { Generations } from "./generations.ts";
 
 /** The VM that may write to a disk. */
@@ -37,6 +38,8 @@ export interface LastOwner {
   readonly host: string;
   readonly identity: string;
   readonly born?: string | undefined;
+  /** Recognises a file after its pool was copied to other storage. */
+  readonly mark?: FileMark | undefined;
   readonly sizeMiB: number;
   /** Set if the disk has outlived that VM: its name there, and whether only `host` has its pool. */
   readonly kept?: { readonly label: string; readonly isLocal: boolean } | undefined;
@@ -113,6 +116,7 @@ export function lastOwnerRecords(tree: Tree): LastOwnerRecords {
       host: Uuid,
       identity: z.string(),
       born: z.string().optional(),
+      mark: FileMark.optional(),
       sizeMiB: z.number(),
       kept: z.object({ label: z.string(), isLocal: z.boolean() }).optional(),
     }),

@@ -8,6 +8,7 @@ import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { DiskIdentity } from "../../storage/drivers/driver.ts";
+import { isSameOrCopy } from "../../storage/drivers/file_mark.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { allDisks, outlivesVm } from "../../model/vm.ts";
 import { showDomain } from "../../domain_xml/show.ts";
@@ -16,6 +17,8 @@ import { ignoring } from "../../model/error.ts";
 /** A pool that hangs must not keep a VM from losing a disk there. */
 const IDENTIFY_MS = 10_000;
 const READS_AT_ONCE = 16;
+
+type FoundDisk = DiskIdentity & Pick<LastOwner, "mark">;
 
 /** Dependencies of {@link LastOwners}. */
 export interface LastOwnersOptions {
@@ -67,29 +70,41 @@ export class LastOwners {
 
   /** The records of the disks that wait for a successor, unless those are known to be gone. */
   async kept(): Promise<readonly LastOwner[]> {
-    const { records } = this.#o;
+    const { records, log } = this.#o;
     const found: LastOwner[] = [];
     await forEachConcurrently(READS_AT_ONCE, await records.keys(), async (key) => {
       // Not at a glance: another host may just have deleted the VM.
-      const owner = (await records.read(key).catch(ignoring("conflict")))?.value;
-      if (owner?.kept && !await this.#isGone(owner)) found.push(owner);
+      const record = await records.read(key).catch(ignoring("conflict"));
+      if (!record?.value?.kept) return;
+      const owner = record.value;
+      const disk = await this.#lookAt(owner);
+      if (disk === "gone") return;
+      found.push(owner);
+      if (
+        disk?.mark === undefined ||
+        (disk.identity === owner.identity && disk.mark.modified === owner.mark?.modified)
+      ) return;
+      // The record has no mark yet, or the file was changed or copied. Keep up, or the next copy is lost.
+      await records.replace(key, record.generation, { ...owner, ...disk, born: disk.born }, record.write)
+        .catch(unlessDefect(log, "cannot update the record of a kept disk", { key }));
     });
     return found.sort((a, b) => a.path < b.path ? -1 : 1);
   }
 
-  /** A pool that is away or hangs proves nothing. */
-  async #isGone(owner: LastOwner): Promise<boolean> {
+  /** The recorded disk as it is now. Undefined if unknown: a pool that is away or hangs proves nothing. */
+  async #lookAt(owner: LastOwner): Promise<FoundDisk | "gone" | undefined> {
     const { storage, hostUuid, log } = this.#o;
     const { path } = owner;
-    if (owner.kept?.isLocal && owner.host !== hostUuid) return false;
-    const look = async (): Promise<boolean> => {
+    if (owner.kept?.isLocal && owner.host !== hostUuid) return undefined;
+    const look = async (): Promise<FoundDisk | "gone" | undefined> => {
       if (diskRef(path).inFilePool) await storage.pools.requireMounted(path);
-      if (await storage.disks.mark(path) === undefined) return true;
+      if (await storage.disks.mark(path) === undefined) return "gone";
       const now = await this.#identify(path);
-      return now !== undefined && owner.identity !== "" && !isSameDisk(now, owner);
+      if (now === undefined || owner.identity === "") return undefined;
+      return isSameDisk(now, owner) ? now : "gone";
     };
     const looking = look().catch(unlessDefect(log, "cannot look at a kept disk", { path }));
-    return await settlesWithin(IDENTIFY_MS, looking) && await looking === true;
+    return await settlesWithin(IDENTIFY_MS, looking) && await looking || undefined;
   }
 
   async #write(key: string, value: LastOwner, isLate: boolean): Promise<void> {
@@ -167,18 +182,22 @@ export class LastOwners {
     return disk && { ...disk, path, vm, name, custom, host: this.#o.hostUuid };
   }
 
-  async #identify(path: string): Promise<DiskIdentity | undefined> {
+  async #identify(path: string): Promise<FoundDisk | undefined> {
     const { storage, log } = this.#o;
     if (diskRef(path).identity === "wwn") {
       const [identity, device] = [storage.paths.worldWideName(path), storage.paths.identifyDevice(path)];
       return identity && device ? { identity, sizeMiB: device.sizeMiB } : undefined;
     }
     const found = storage.disks.identify(path, { atGlance: true })
+      .then(async (disk) =>
+        diskRef(path).inFilePool ? { ...disk, mark: await storage.disks.mark(path) } : disk
+      )
       .catch(unlessDefect(log, "cannot identify a disk", { path }));
     return await settlesWithin(IDENTIFY_MS, found) && await found || undefined;
   }
 }
 
-function isSameDisk(now: DiskIdentity, owner: LastOwner): boolean {
+function isSameDisk(now: FoundDisk, owner: LastOwner): boolean {
+  if (now.mark && owner.mark && isSameOrCopy(now.mark, owner.mark)) return true;
   return now.identity === owner.identity && (!now.born || !owner.born || now.born === owner.born);
 }
