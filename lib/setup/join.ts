@@ -4,11 +4,12 @@ import { trustOnlyGivenAuthorities } from "../cli/config/servers.ts";
 import { VirtxError } from "../model/error.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { keysOf, newTlsKey, toCredentials } from "../pki/credentials.ts";
-import { clusterOf } from "../pki/host_certificate.ts";
+import { clusterOf, scopeOf } from "../pki/host_certificate.ts";
 import { type JoinToken, parseJoinToken } from "../pki/join_token.ts";
 import { PendingKeys } from "../pki/pending_keys.ts";
 import { requestCertificates } from "../pki/proven_request.ts";
 import { formatAddress, type SocketAddress } from "../std/address.ts";
+import { counted } from "../cli/output/human.ts";
 import { MARK_PATH, readMark } from "./cluster_mark.ts";
 import { CLOCK_TOLERANCE_MS, examineHost, type HostPlan } from "./examination.ts";
 import { JointChange, wasUndone } from "./joint_change.ts";
@@ -40,15 +41,19 @@ export async function join(
   await requireSameStorage(at, authority);
 
   const isMember = await belongsTo(authority, plan);
-  if (isMember) report.line(`${plan.name} already belongs to that cluster`);
+  const isRenamed = isMember && !await isNameCertified(plan);
+  if (isRenamed) report.line(`Certifying the new name ${plan.names[0]}`);
+  else if (isMember) report.line(`${plan.name} already belongs to that cluster`);
   else report.line(`Adding ${plan.name} at ${plan.address} to the cluster of ${formatAddress(at)}`);
   const keys = new PendingKeys(PKI_DIRECTORY);
+  let hasPeers = true;
   const isStarted = await allOrNothing(report, async (tools) => {
-    if (isMember) await renewUnit(tools, plan);
+    if (isMember && !isRenamed) await renewUnit(tools, plan);
     else {
       const membership = await becomeMember({ token, at, authority, plan, keys });
       await tools.fault("admitted");
-      await removeForeignAuthority(tools, authority);
+      if (isRenamed) hasPeers = membership.members.length > 1;
+      else await removeForeignAuthority(tools, authority);
       await writeMembership(tools, plan, membership);
     }
     if (plan.leases) await setUpLeases(tools, plan.uuid, plan.leases);
@@ -61,8 +66,8 @@ export async function join(
   await keys.remove(); // they are in the credentials now
   report.line();
   if (isStarted) {
-    const hosts = await awaitCluster(2);
-    report.line(`The cluster has ${hosts.length} active hosts: ${hosts.join(", ")}`);
+    const hosts = await awaitCluster(hasPeers ? 2 : 1);
+    report.line(`The cluster has ${counted(hosts.length, "active host")}: ${hosts.join(", ")}`);
   } else report.manualStart(plan.program);
 }
 
@@ -134,6 +139,12 @@ async function belongsTo(authority: string, { uuid }: HostPlan): Promise<boolean
   const { host, validFrom, validUntil } = credentials;
   return host === uuid && validFrom <= Date.now() && Date.now() < validUntil &&
     !await onSharedStorage((tree) => wasRemoved(tree, credentials));
+}
+
+/** Renewals keep the old name of a renamed host, and are refused once another host has taken that. */
+async function isNameCertified({ names: [hostname] }: HostPlan): Promise<boolean> {
+  const credentials = await readCredentials();
+  return !hostname || !credentials || scopeOf(credentials.certificate).names.includes(hostname);
 }
 
 /** @throws VirtxError unavailable */
