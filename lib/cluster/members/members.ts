@@ -218,13 +218,15 @@ export class Members {
 
   /**
    * Whether `a` represents its host rather than `b`: an active member before others, then the previous one,
-   * then by name.
+   * then a failed one, then by name.
    */
   #isBefore(a: HostMember, b: HostMember): boolean {
     const active = (host: HostMember) => host.cstate === HostState.active;
     if (active(a) !== active(b)) return active(a);
     const incumbent = this.#hosts.get(a.peer.uuid)?.peer.name;
     if (a.peer.name === incumbent || b.peer.name === incumbent) return a.peer.name === incumbent;
+    // Serf lists the former name of a renamed host as left, which must not hide that the host has failed.
+    if (a.cstate !== b.cstate) return a.cstate === HostState.failed;
     return a.peer.name < b.peer.name;
   }
 }

@@ -289,3 +289,12 @@ Deno.test("the most capabilities fit into Serf's 512 bytes, beside the longest o
   const tooMany = { ...longest, capabilities: [...capabilities, "another"] };
   assert.throws(() => ownTags("host", A, tooMany, B), /64 capabilities, not 65/);
 });
+
+Deno.test("the former name of a renamed host does not hide its failure", () => {
+  const names = [member("former", A, { status: "left" }), member("present", A, { status: "failed" })];
+  for (const list of [names, names.toReversed()]) {
+    const members = new Members(silentLogger);
+    members.replace(list);
+    assert.equal(short(members.host(A)), `present ${HostState.failed}`);
+  }
+});
