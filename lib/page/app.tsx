@@ -26,7 +26,7 @@ const Vms = lazy(async () => (await others()).VmsScreen);
 const Vm = lazyWithSiteMap(async () => (await others()).VmScreen);
 const NewVm = lazy(async () => (await others()).NewVmScreen);
 const Hosts = lazy(async () => (await others()).HostsScreen);
-const Host = lazy(async () => (await others()).HostScreen);
+const Host = lazyWithSiteMap(async () => (await others()).HostScreen);
 const Pool = lazy(async () => (await others()).PoolScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
 const Section = lazyWithSiteMap(async () => (await others()).SectionScreen);
@@ -100,7 +100,9 @@ function screenAt(
   if (further) return <Section section={further} tab={uuid} features={features} />;
   if (section === "more") return <More features={features} />;
   if (section === "operations") return <Operations />;
-  if (section === "hosts") return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} />;
+  if (section === "hosts") {
+    return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} tab={tab} features={features} />;
+  }
   if (section === "vms" && uuid === "new") return <NewVm />;
   if (section === "vms") {
     return uuid === ""

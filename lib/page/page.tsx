@@ -14,6 +14,7 @@ import type { WebFeature } from "./parts/feature.ts";
 import { IMPORTS_WEB } from "../features/imports/web/index.ts";
 import { ADOPTION_WEB } from "../features/adoption/web/index.ts";
 import { CLUSTER_TEST_WEB } from "../features/cluster_test/web/index.ts";
+import { HOST_FACTS_WEB } from "../features/host_facts/web/index.ts";
 import { SUPPORT_BUNDLE_WEB } from "../features/support_bundle/web/index.ts";
 
 /** The features of the web UI, in the order of the navigation. */
@@ -29,6 +30,7 @@ const FEATURES: readonly WebFeature[] = [
   IMPORTS_WEB,
   CLUSTER_TEST_WEB,
   SUPPORT_BUNDLE_WEB,
+  HOST_FACTS_WEB,
 ];
 
 connect();

@@ -32,6 +32,7 @@ vm inventory => _meta
 vm export web => name=web
 vm disks web => 0.path
 vm log web => 0.op
+vm qemu-log web => source=file
 vm top => length
 vm update web --memory 96MiB --dry-run => 0.dryrun=true 0.fits=true 0.changes.0.field=memory
 vm update web --memory 96MiB --quiet => 0.state=completed 0.changes.length=1
@@ -192,7 +193,8 @@ schema => definitions
 preset list => 0.name=small
 preset delete small => 0.name=small
 host list => 0.uuid
-host get $host => uuid
+host get $host => uuid facts.kernel
+host log $host => source=memory
 host top => 0.name
 host set $host --tags ssd => 0.tags.0=ssd
 host fence set $host $bmc --file $dir/password => 0.uuid

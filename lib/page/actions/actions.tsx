@@ -235,7 +235,7 @@ export const ACTIONS = {
     command: ["update", "--map", "NAME"],
     states: [running, paused, ...OFF],
     needsAdmin: true,
-    form: async () => (await import("./setting_forms.ts")).passthrough,
+    form: async () => (await import("./passthrough.tsx")).passthrough,
   },
   agent: {
     label: "Guest agent",

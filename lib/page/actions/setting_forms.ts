@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The forms for a VM's tags, high availability, passthrough and guest agent. */
+/** The forms for a VM's tags, high availability and guest agent. */
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { isTag } from "../../model/vm.ts";
-import { ask } from "../live/api.ts";
 import { call, unlessChanged } from "../live/calls.ts";
 import type { VmRow } from "../live/messages.ts";
 import { vmWords } from "../parts/command_line.tsx";
@@ -116,32 +115,6 @@ export async function ha(vm: VmRow): Promise<void> {
           "If you shut it down, it stays off.",
         ],
         done: `High availability of ${name} is on.`,
-      };
-    },
-  });
-}
-
-export async function passthrough(vm: VmRow): Promise<void> {
-  const read = await readVm(vm.uuid), { def } = read, had = def.mappings ?? [];
-  const { items } = await ask("GET /hosts/{uuid}/mappings", { uuid: vm.host });
-  const names = [...new Set([...had, ...items.map(({ name }) => name)])];
-  if (names.length === 0) throw new Error("Its host has no mappings. Add one on the host's page first.");
-  showForm({
-    title: `Passthrough for ${vm.name}`,
-    action: "Save",
-    initial: Object.fromEntries(names.map((name) => [name, had.includes(name)])),
-    fields: () => names.map((key) => ({ key, label: key })),
-    plan(values) {
-      const chosen = names.filter((name) => values[name]), map = chosen.join() || "none";
-      return {
-        call: updating(read, definitionFromFlags({ hardware: { mappings: [map] } }, def, def)),
-        words: ["vm", "update", ...vmWords([vm]), ...flags({ map })],
-        effects: [
-          "This applies from its next start.",
-          chosen.length > 0 &&
-          "It then only starts on hosts with these mappings, and only migrates while off.",
-        ],
-        done: `${vm.name} was changed.`,
       };
     },
   });

@@ -1,20 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { JSX } from "preact";
 import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { HostState } from "../../model/enums.ts";
-import { ask } from "../live/api.ts";
-import { call, readTagged, unlessMissing, useListed } from "../live/calls.ts";
+import { call, readTagged, unlessMissing } from "../live/calls.ts";
 import { go } from "../live/location.ts";
 import type { HostRow } from "../live/messages.ts";
 import { showForm } from "../parts/form_dialog.tsx";
-import { List, type Offer } from "../parts/list.tsx";
-import { Badge } from "../parts/states.tsx";
-import { confirmed, showSecret, twoLines, unlessTaken } from "./common.tsx";
-import { changed, itemsOf, NAME, parsed } from "./values.ts";
+import type { Offer } from "../parts/list.tsx";
+import { confirmed, showSecret } from "./common.tsx";
+import { changed, itemsOf, parsed } from "./values.ts";
 import { overcommitOf, reserveOf } from "../../cli/changes/memory_limits.ts";
-
-const KINDS = { pci: "PCI device", usb: "USB port", mdev: "Mediated device", directory: "Directory" };
-const SOURCES = { pci: "0000:03:00.0", usb: "1-4.2", mdev: "Its UUID", directory: "/srv/media" };
 
 export const ADD_HOST: Offer = confirmed("Add host", "to the cluster", {
   call: call("POST /cluster/invitations", {}),
@@ -102,63 +96,5 @@ async function edit({ uuid, name }: HostRow): Promise<void> {
         done: `The settings of ${name} were saved.`,
       };
     },
-  });
-}
-
-export function Mappings({ host }: { readonly host: HostRow }): JSX.Element {
-  const { uuid } = host, { value, error } = useListed("GET /hosts/{uuid}/mappings", { uuid });
-  return (
-    <List
-      title="Passthrough mappings"
-      rows={value?.items}
-      error={error}
-      name={({ name }) => name}
-      empty="None. A mapping names a device or directory of this host that VMs can get."
-      columns={[
-        ["Name", ({ name }) => name],
-        ["Source", ({ kind, source }) => twoLines(source, KINDS[kind])],
-        ["State", ({ problem }) =>
-          twoLines(
-            <Badge tone={problem ? "warn" : "good"} text={problem ? "Unavailable" : "Ready"} />,
-            problem,
-          )],
-      ]}
-      actions={[{
-        label: "Add mapping",
-        may: "admin",
-        run: () => addMapping(host),
-      }]}
-      rowActions={({ name }) => [confirmed("Delete", `mapping ${name}`, {
-        isDangerous: true,
-        call: call("DELETE /hosts/{uuid}/mappings", { uuid, query: { name } }),
-        words: ["host", "mapping", "delete", host.name, name],
-        effects: [`VMs that need it can no longer start on ${host.name}. Running guests keep it.`],
-        done: `Mapping ${name} was deleted.`,
-      })]}
-    />
-  );
-}
-
-function addMapping({ uuid, name }: HostRow): void {
-  const existing = async () => (await ask("GET /hosts/{uuid}/mappings", { uuid })).items;
-  showForm({
-    title: `Add a mapping on ${name}`,
-    action: "Add mapping",
-    initial: { name: "", kind: "pci" as keyof typeof KINDS, source: "" },
-    fields: ({ kind }) => [
-      NAME,
-      { key: "kind", label: "Type", isHalf: true, options: Object.entries(KINDS) },
-      { key: "source", label: "Source", isRequired: true, placeholder: SOURCES[kind] },
-    ],
-    plan: (body) => ({
-      call: unlessTaken(call("POST /hosts/{uuid}/mappings", { uuid, body }), body.name, existing),
-      words: ["host", "mapping", "set", name, body.name, body.kind, body.source],
-      effects: [
-        `VMs with the mapping ${body.name} get it when they start on ${name}.`,
-        body.kind === "pci" && "The host loses the device meanwhile.",
-        body.kind === "directory" && "Root in a guest is root in the directory.",
-      ],
-      done: `Mapping ${body.name} was added.`,
-    }),
   });
 }

@@ -90,6 +90,8 @@ export function siteMapOf(sections: readonly Section[], features: readonly Featu
     sections,
     tabs: inserted(TABS, features.flatMap(({ tabs = [] }) => tabs), ({ path }) => path),
     vmTabs: features.flatMap(({ vmTabs = [] }) => vmTabs),
+    hostCards: features.flatMap(({ hostCards = [] }) => hostCards),
+    hostTabs: features.flatMap(({ hostTabs = [] }) => hostTabs),
     remedies: Object.assign({}, ...features.map(({ remedies }) => remedies)),
   };
 }

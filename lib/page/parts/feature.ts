@@ -2,7 +2,7 @@
 import type { FunctionComponent } from "preact";
 import type { ClusterProblem } from "../../model/api.gen.ts";
 import type { Positioned } from "../../std/inserted.ts";
-import type { VmRow } from "../live/messages.ts";
+import type { HostRow, VmRow } from "../live/messages.ts";
 import type { Offer } from "./list.tsx";
 import type { Need, Section } from "./sections.ts";
 import type { RemedyControls } from "./remedy_control.ts";
@@ -41,6 +41,9 @@ export interface FeatureTabs {
   readonly tabs?: readonly Positioned<Tab>[];
   /** They precede a VM's operations. */
   readonly vmTabs?: readonly VmTab[];
+  /** They follow the details on a host's overview. */
+  readonly hostCards?: readonly HostPart[];
+  readonly hostTabs?: readonly HostTab[];
   /** What stands for its commands in the messages of the server. */
   readonly remedies?: RemedyControls;
 }
@@ -65,13 +68,23 @@ export interface VmTab {
   readonly path: string;
   readonly title: string;
   readonly Screen: FunctionComponent<{ readonly vm: VmRow }>;
+  readonly needs?: Need;
 }
 
-/** The sections and their tabs, of the core and the features together, and the features' VM tabs. */
+interface HostPart {
+  readonly Screen: FunctionComponent<{ readonly host: HostRow }>;
+  readonly needs?: Need;
+}
+
+interface HostTab extends HostPart, Pick<VmTab, "path" | "title"> {}
+
+/** The sections and their tabs, of the core and the features together, and the features' other parts. */
 export interface SiteMap {
   readonly sections: readonly Section[];
   readonly tabs: readonly Tab[];
   readonly vmTabs: readonly VmTab[];
+  readonly hostCards: readonly HostPart[];
+  readonly hostTabs: readonly HostTab[];
   readonly remedies: RemedyControls;
 }
 

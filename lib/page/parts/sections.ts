@@ -4,7 +4,7 @@ import type { IconName } from "./icon.tsx";
 import { inserted, type Positioned } from "../../std/inserted.ts";
 
 /** "all hosts" excludes users who are limited to some hosts, and "all VMs" also private scopes. */
-export type Need = "admin" | "all hosts" | "all VMs";
+export type Need = "admin" | "all hosts" | "all VMs" | "not private";
 
 /** An entry of the main navigation. */
 export interface Section {
@@ -30,5 +30,6 @@ export function furtherSections(
 export function maySee({ needs }: { readonly needs?: Need }): boolean {
   if (needs === "admin") return cluster.may(needs);
   const { hosts, private: isPrivate } = cluster.link.user?.scope ?? {};
+  if (needs === "not private") return !isPrivate;
   return !needs || !hosts && !(needs === "all VMs" && isPrivate);
 }

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
+import type { AnswerOf } from "../../client/routes.ts";
 import { amount, counted } from "../../cli/output/human.ts";
 import { hostVersionText } from "../../client/words.ts";
 import { MaintenanceButton } from "../actions/maintenance.tsx";
@@ -7,8 +9,11 @@ import { ROLLING_REBOOT, RollingRebootCard } from "../actions/rolling_reboot.tsx
 import { changesMade, useListed } from "../live/calls.ts";
 import { searchPath } from "../live/location.ts";
 import { useMaintenances } from "../live/maintenance.ts";
+import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
-import { ADD_HOST, hostOffers, Mappings } from "../objects/hosts.tsx";
+import { ADD_HOST, hostOffers } from "../objects/hosts.tsx";
+import { Mappings } from "../objects/mappings.tsx";
+import type { WithSiteMap } from "../parts/feature.ts";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Facts } from "../parts/facts.tsx";
 import { Offers } from "../parts/list.tsx";
@@ -44,13 +49,15 @@ export function HostsScreen() {
   );
 }
 
-/** One host: what it is, what it has, and its last hour. */
-export function HostScreen({ uuid }: { readonly uuid: string }) {
+/** One host: its state and actions, and a tab. */
+export function HostScreen(
+  { uuid, tab, siteMap }: WithSiteMap & { readonly uuid: string; readonly tab: string },
+) {
   const host = cluster.hosts.get(uuid);
-  const answers = cluster.answers(uuid);
-  const networks = useNetworks(answers ? uuid : undefined);
   const all = useListed("GET /placement/hosts", {}).value;
   const settings = all?.items.find((item) => item.host === uuid);
+  const tabs = siteMap.hostTabs.filter(maySee);
+  const current = tabs.find(({ path }) => path === tab);
   const above = <a href="/ui/hosts">Hosts</a>;
   if (host === undefined) {
     return (
@@ -60,8 +67,6 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
       </>
     );
   }
-  const vms = cluster.vmsByName.filter((vm) => vm.host === uuid);
-  const { cpudef, cpuarch, hptotal } = host;
   return (
     <>
       <Heading
@@ -78,12 +83,42 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
           />
         )}
       </Heading>
+      {tabs.length > 0 && (
+        <nav class="tabs" aria-label="This host">
+          <a href={`/ui/hosts/${uuid}`} aria-current={current ? undefined : "page"}>Overview</a>
+          {tabs.map(({ path, title }) => (
+            <a key={path} href={`/ui/hosts/${uuid}/${path}`} aria-current={path === tab ? "page" : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+      )}
       {host.conditions.map(({ part, reason, since }) => (
         <Note key={part} tone="bad">
           {capitalised(reason)}. This began <Ago time={since} />.
         </Note>
       ))}
       {settings?.maintenance && <Note tone="warn">It is in maintenance, and takes no VMs.</Note>}
+      {current
+        ? <current.Screen host={host} />
+        : <Overview host={host} settings={settings} siteMap={siteMap} />}
+    </>
+  );
+}
+
+interface OverviewProps extends WithSiteMap {
+  readonly host: HostRow;
+  readonly settings: AnswerOf<"GET /placement/hosts">["items"][number] | undefined;
+}
+
+function Overview({ host, settings, siteMap }: OverviewProps): JSX.Element {
+  const { uuid } = host;
+  const answers = cluster.answers(uuid);
+  const networks = useNetworks(answers ? uuid : undefined);
+  const vms = cluster.vmsByName.filter((vm) => vm.host === uuid);
+  const { cpudef, cpuarch, hptotal } = host;
+  return (
+    <>
       <div class="columns">
         <Card title="Details">
           <Facts
@@ -122,6 +157,7 @@ export function HostScreen({ uuid }: { readonly uuid: string }) {
           </ul>
         </Card>
       </div>
+      {siteMap.hostCards.filter(maySee).map(({ Screen }, at) => <Screen key={at} host={host} />)}
       <Charts uuid={uuid} cpus={cpusOf(host)} isLive={answers} isHost />
       {answers && cluster.may("admin") && <Mappings host={host} />}
     </>

@@ -10,6 +10,7 @@ import type { Image } from "../../model/storage/image.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
 import { advise, create as createVm } from "../actions/definitions.ts";
+import { MappingsField } from "../actions/passthrough.tsx";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { go, parameter, place } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
@@ -170,6 +171,7 @@ function NewVmForm(
     [...networks ?? [], ...like?.nets ?? []].map((net) => [networkWord(net), networkTitle(net)]),
   );
   if (values.net !== "" && !nets.has(values.net)) nets.set(values.net, values.net); // of another host
+  const deviceHost = values.host || hosts[0]?.uuid;
   // A template or a similar VM brings the rest of the hardware.
   const isFresh = !template && !like;
   return (
@@ -337,6 +339,14 @@ function NewVmForm(
             <Field label="Bus" options={[["", "VirtIO"], ["sata", "SATA"]]} {...field("bus")} />
           )}
           {!like && <TagsField label="Tags" placeholder="tier=web" {...field("custom")} />}
+          {isFresh && deviceHost && cluster.may("admin") && (
+            <MappingsField
+              label={`Passthrough from ${cluster.hostName(deviceHost)}`}
+              host={deviceHost}
+              hint={!values.host && hosts.length > 1 && "For the devices of another host, choose that host."}
+              {...field("map")}
+            />
+          )}
         </details>
       </div>
       <Card title="What will happen">

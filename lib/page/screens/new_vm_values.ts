@@ -59,6 +59,7 @@ export type Values =
       | "autostart"
       | "custom"
       | "host"
+      | "map"
       | "firmware"
       | "user"
       | "key"
@@ -116,6 +117,7 @@ export function defaultsOf({ images, networks, like, preset }: Origin, typed: Pa
     memory: given("memory") ?? usual.memory,
     autostart: given("autostart") === "yes" ? "on" : "",
     custom: preset.custom?.join("\n") ?? "",
+    map: preset.map?.join() ?? "",
     user: given("user") ?? base?.cloud_init?.user ?? "",
     secret: given("cloud-init-secret") ?? base?.cloud_init_secret ?? "",
     dns: (preset.dns ?? base?.cloud_init?.dns ?? []).join(", "),
@@ -166,6 +168,7 @@ export function flagsOf(values: Values, isImage: boolean, preset: Preset["flags"
     "tpm": values.tpm !== "",
     "os": values.os,
     "autostart": values.autostart ? "yes" : off("autostart", "no"),
+    "map": values.map || off("map", "none"),
     "custom": linesOf(values.custom),
     ...isImage && {
       "user": values.user || off("user", "none"),

@@ -20,6 +20,7 @@ import { Card, Empty, Heading, Note } from "../parts/basics.tsx";
 import { Facts } from "../parts/facts.tsx";
 import { useKeys } from "../parts/keys.ts";
 import { lazy } from "../parts/lazy.tsx";
+import { maySee } from "../parts/sections.ts";
 import { capitalised, HostLink, stateWord } from "../parts/states.tsx";
 import { tagLinks } from "../parts/tags.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
@@ -76,15 +77,16 @@ export function VmScreen(
   const activity = activityOf(uuid) ?? (isAwaited(uuid) && "Waiting");
   const formTabs = cluster.mayOperate(vm) ? FORM_TABS : [];
   const formTab = formTabs.find(({ path }) => path === tab);
+  const featureTabs = siteMap.vmTabs.filter(maySee);
   const tabs = [
     { path: "", title: "Overview" },
     ...formTabs,
     { path: "disks", title: "Disks" },
     { path: "snapshots", title: "Snapshots" },
-    ...siteMap.vmTabs,
+    ...featureTabs,
     { path: "operations", title: "Operations" },
   ];
-  const featureTab = siteMap.vmTabs.find(({ path }) => path === tab);
+  const featureTab = featureTabs.find(({ path }) => path === tab);
   return (
     <>
       <Heading

@@ -29,7 +29,7 @@ const IN_OTHER_FORMS: Readonly<Record<string, string>> = {
   "screens/definition_form.tsx": "--force-eject --apply --restart",
   "settings/team_settings.ts": "--password-file",
   "screens/vm_disks.tsx": "--drop-snapshots",
-  "actions/setting_forms.ts": "mappings --map",
+  "actions/passthrough.tsx": "mappings --map",
 };
 
 /** Fields and flags without a control, by the reason. */
