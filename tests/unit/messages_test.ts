@@ -9,6 +9,7 @@ import { invalidRequest } from "../../lib/http/body.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { CATALOGUE } from "../support/cli_catalogue.ts";
 import { commandNamed } from "../support/cli_in_process.ts";
+import { sweepRemedies } from "../support/remedy_sweep.ts";
 
 const COMMANDS = withDerivedVerbs(CATALOGUE.all);
 /** Words that follow "virtx" in a sentence about the program itself. */
@@ -100,6 +101,8 @@ Deno.test("the texts of lib/", async (t) => {
       );
     assert.deepEqual(unknown, []);
   });
+
+  await sweepRemedies(t, texts);
 
   await t.step("name no routes, query parameters or API fields in errors", () => {
     assert.deepEqual(texts.filter(({ text, isError }) => isError && API_TERMS.test(text)), []);
