@@ -6,6 +6,7 @@ import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { button, pageLab, sees } from "../lab/support/page_lab.ts";
+import { REMEDY_ACTIONS } from "../../lib/model/remedies/actions.ts";
 
 const PATIENCE_MS = 45_000;
 
@@ -41,7 +42,8 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     assert.match(await cli.must("virtx problem list"), /virtx\s+vm\s+get\s+web\./);
     await ui.look("remedy-problems");
     assert.deepEqual(await ui.does("Adopt NICs", {}, "remedy-adopt"), ["network", "adopt", "web"]);
-    await problem(page, "nic_unfiltered").waitFor({ state: "detached" });
+    assert.equal((await lab.vm("web")).def.nets[0]?.name, "vtx.br0");
+    await button(page, "Adopt NICs").waitFor({ state: "detached" });
   });
 
   await ui.job("the checklist tells which hosts have the keys", "/ui/", async () => {
@@ -76,13 +78,17 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     async () => {
       await ui.does("Change deletion protection");
       await sees(page.locator(".facts"), /^On$/);
+      await cli.must("virtx snapshot create db first");
+      await page.getByRole("link", { name: "Snapshots" }).click();
+      await sees(page, "Deletion protection prevents a revert");
+      assert.equal(await button(page, "Revert").count(), 0);
       const { stderr } = await cli.sh("virtx vm delete db --yes");
       await ui.press("More");
       await button(page.locator(".menu"), "Delete").click();
       await dialog.getByRole("button", { name: /^Delete db/, disabled: true }).waitFor();
       await button(dialog, "Turn off protection").waitFor();
       await ui.look("remedy-refusal");
-      await ui.press("Turn off protection");
+      await button(dialog, "Turn off protection").click();
       await sees(dialog, "Turn off deletion protection for db?");
       const command = `virtx ${(await ui.submit()).join(" ")}`;
       assert.ok(!(await lab.vm("db")).def.deletion_protection);
@@ -92,7 +98,7 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
 
   await ui.job("a refusal that names a flag gets a checkbox", "/ui/settings/secrets", async () => {
     await cli.must("echo first-password | virtx secret set login --cloud-init password");
-    await cli.must("virtx vm update db --cloud-init-secret login");
+    await cli.must(`${create} mail --cloud-init-secret login`);
     await until("the secret's VM", async () => (await lab.api("GET /secrets")).items[0]?.vms[0], PATIENCE_MS);
     await page.reload();
     await ui.press("Delete login");
@@ -100,6 +106,86 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     assert.deepEqual(await ui.submit({ "Force deletion": true }), ["secret", "delete", "login", "--force"]);
     assert.deepEqual((await lab.api("GET /secrets")).items, []);
   });
+
+  await ui.job(
+    "every action leads to a dialog or a screen, and changes nothing unasked",
+    `/ui/vms/${db}`,
+    async () => {
+      await sees(page, "It needs leases");
+      // No cluster has all problems at once, so this list is made up. What the buttons do is real.
+      const items = Object.keys(REMEDY_ACTIONS).map((action) => ({
+        id: action,
+        code: `<${action}>`,
+        severity: "info",
+        subject: { kind: "vm", name: "db", uuid: db },
+        hosts: [],
+        reason: `see virtx ${action}`,
+      }));
+      let shown = items;
+      await page.route("**/problems", (route) => route.fulfill({ json: { items: shown } }));
+      const changes: string[] = [];
+      page.on(
+        "request",
+        (sent) =>
+          sent.method() !== "GET" && !/dry_run|placement/.test(sent.url()) && changes.push(sent.url()),
+      );
+      const home = async (): Promise<void> => {
+        if (await dialog.count() > 0) {
+          await page.keyboard.press("Escape");
+        }
+        await page.locator('nav a[href="/ui/vms"]').click();
+        await page.locator(".problems").waitFor({ state: "detached" });
+        await page.locator("a.brand").click();
+      };
+      const control = async (action: string): Promise<Locator> => {
+        shown = items.filter(({ id }) => id === action);
+        await home();
+        const line = problem(page, `<${action}>`);
+        await line.locator(".remedy").or(line.getByText("“")).waitFor();
+        return line.locator(".remedy");
+      };
+      const withheld: string[] = [];
+      // These two need a lease and a reboot.
+      for (const { id } of items.filter(({ id }) => !/lease break|--cancel/.test(id))) {
+        const remedy = await control(id);
+        if (await remedy.count() === 0) withheld.push(id);
+        else if (await remedy.getAttribute("href") === null) {
+          await remedy.click();
+          await dialog.or(page.locator("h1", { hasNotText: /^Cluster$/ })).first().waitFor();
+          if (id === "vm console") await page.goto("/ui/");
+          if (id === "trash empty --all") await sees(page, "The trash is empty");
+          if (await dialog.locator(".command code").count() > 0) await ui.command();
+        }
+      }
+      assert.deepEqual(changes, []);
+      assert.deepEqual(withheld, [
+        "ha enable",
+        "vm guest ssh-key --remove",
+        "vm kill",
+        "vm migrate --copy-disks",
+        "vm rescan",
+      ]);
+      await (await control("host set")).click();
+      await ui.fill({ "Which host?": "virt2" });
+      await ui.look("remedy-choice");
+      await ui.press("Continue");
+      await sees(dialog, "Settings of virt2");
+      for (
+        const action of [
+          "ca set --auto",
+          "cluster rekey",
+          "image prune",
+          "vm start",
+          "vm migrate --copy-disks",
+        ]
+      ) {
+        await control(action);
+        await problem(page, `<${action}>`).locator(".remedy").click();
+        await ui.submit();
+      }
+    },
+  );
+  await page.unrouteAll();
 
   await ui.job("a VM that virsh has undefined is registered again", "/ui/", async () => {
     const uuid = await lab.uuidOf("lost");

@@ -14,13 +14,14 @@ export function lacksLeases(): boolean {
 }
 
 /** Keeps {@link lacksLeases} up to date. A cluster that has leases is asked once, as its answer may be long. */
-export function useLeaseCheck(): void {
+export function useLeaseCheck(isNeeded: boolean = true): void {
   useEffect(() => {
+    if (!isNeeded) return;
     if (askedInEpoch === cluster.epoch && !isLacking || cluster.link.user?.scope?.hosts) return;
     askedInEpoch = cluster.epoch;
     ask("GET /ha").then(({ noleases, vms }) => {
       isLacking = noleases !== undefined && vms.length === 0;
       clusterChange.set();
     }, () => isLacking = false);
-  }, [cluster.epoch]);
+  }, [cluster.epoch, isNeeded]);
 }

@@ -11,7 +11,7 @@ import { List, type Offer } from "../parts/list.tsx";
 import { confirmed, twoLines, unlessTaken } from "./common.tsx";
 import { NAME } from "./values.ts";
 
-export const ADD_SECRET: Offer = { label: "Add secret", may: "admin", run: () => edit() };
+export const ADD_SECRET: Offer = { label: "Add secret", may: "admin", needsSecured: true, run: () => edit() };
 
 export function Secrets(): JSX.Element {
   const { value, error } = useListed("GET /secrets", {});

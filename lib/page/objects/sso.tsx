@@ -18,7 +18,12 @@ import { invalid, NAME } from "./values.ts";
 import type { FieldProps } from "../parts/forms.tsx";
 import { ChipsField } from "../widgets/chips.tsx";
 
-export const SET_SSO: Offer = { label: "Set up single sign-on", may: "admin", run: editProvider };
+export const SET_SSO: Offer = {
+  label: "Set up single sign-on",
+  may: "admin",
+  needsSecured: true,
+  run: editProvider,
+};
 
 /** There is one, or none. */
 async function providers(): Promise<readonly Oidc[]> {

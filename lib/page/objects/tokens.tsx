@@ -19,6 +19,7 @@ import { DurationField } from "../widgets/units.tsx";
 export const ADD_TOKEN: Offer = {
   label: "Create token",
   may: "admin",
+  needsSecured: true,
   run: () =>
     showForm({
       title: "Create a token",

@@ -63,11 +63,17 @@ export interface Tab {
   readonly forms?: readonly (readonly [Offer, string])[];
 }
 
+export interface VmTabProps {
+  readonly vm: VmRow;
+  /** Whether it is known to have deletion protection. */
+  readonly isProtected: boolean;
+}
+
 export interface VmTab {
   /** The last part of its URL. */
   readonly path: string;
   readonly title: string;
-  readonly Screen: FunctionComponent<{ readonly vm: VmRow }>;
+  readonly Screen: FunctionComponent<VmTabProps>;
   readonly needs?: Need;
 }
 

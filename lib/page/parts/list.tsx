@@ -18,6 +18,8 @@ export interface Offer {
   readonly label: string;
   /** The role that it needs, or whether this user may do it. */
   readonly may: Role | boolean;
+  /** Set if it stores a secret or a login, which only a secured cluster does. */
+  readonly needsSecured?: true;
   /** Usually opens a form. A rejection is shown. */
   readonly run: () => void | Promise<void>;
   readonly isDangerous?: boolean;
@@ -46,7 +48,8 @@ export interface ListProps<Row> extends Parent {
 }
 
 /** Whether the user can do it now. */
-export function isOffered({ may }: Pick<Offer, "may">): boolean {
+export function isOffered({ may, needsSecured }: Pick<Offer, "may" | "needsSecured">): boolean {
+  if (needsSecured && cluster.link.isInsecure) return false;
   return cluster.isLive && (typeof may === "boolean" ? may : cluster.may(may));
 }
 
@@ -94,6 +97,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
     });
     if (offer) take(offer);
   });
+  const withheld = cluster.link.isInsecure && actions.find(({ needsSecured }) => needsSecured);
   const tools = (
     <div class="row tools">
       {props.filter ?? ((filter !== "" || (rows?.length ?? 0) > FILTER_FROM) && (
@@ -110,7 +114,12 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
   );
   return (
     <Card title={title} more={tools}>
-      <div class="stack above-list">{error ? <Note tone="bad">{error}</Note> : null}{children}</div>
+      <div class="stack above-list">
+        {error
+          ? <Note tone="bad">{error}</Note>
+          : withheld && <Note tone="warn">“{withheld.label}” needs a secured cluster.</Note>}
+        {children}
+      </div>
       {shown.length === 0
         ? !error && (
           <p class="bar muted" aria-busy={!rows}>

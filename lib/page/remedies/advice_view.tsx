@@ -21,6 +21,7 @@ import { closeDialog, showDialog } from "../parts/overlays.tsx";
 import type { RemedyControl } from "../parts/remedy_control.ts";
 import { CORE_CONTROLS } from "./controls.ts";
 import { withFieldLabels } from "./flag_labels.ts";
+import { useLeaseCheck } from "../live/leases.ts";
 
 /** A command of a message, and what stands for it. */
 interface Step {
@@ -45,8 +46,15 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
     for (const step of steps) {
       const { index, text: command } = step.suggestion;
       const before = text.slice(end, index).replace(/\brun $/, "use ").replace(/\bRun $/, "Use ");
-      parts.push(withFieldLabels(before), <Control {...step} siteMap={siteMap} />, valuesOf(step));
       end = index + command.length;
+      // A line could break between a parenthesis and its button.
+      const isEnclosed = before.endsWith(" (") && text[end] === ")";
+      parts.push(
+        withFieldLabels(isEnclosed ? `${before.slice(0, -2)}: ` : before),
+        <Control {...step} siteMap={siteMap} />,
+        valuesOf(step),
+      );
+      if (isEnclosed) end++;
     }
     return <>{parts}{withFieldLabels(text.slice(end))}</>;
   };
@@ -79,6 +87,7 @@ function valuesOf({ suggestion: { words, operand }, control }: Step): string {
 }
 
 function Control({ suggestion, control, siteMap }: Step & WithSiteMap): JSX.Element {
+  useLeaseCheck(suggestion.action === "ha enable");
   const { label, needs, path } = control;
   if (suggestion.isRemote || !cluster.isLive) return <>“{label}”</>;
   const isOpenChoice = needs !== undefined && suggestion.uuid === undefined;

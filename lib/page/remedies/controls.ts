@@ -28,7 +28,12 @@ const POOLS = "storage/pools";
 
 /** The controls of the core's actions. */
 export const CORE_CONTROLS: RemedyControls = {
-  "ca set --auto": form(SHARE_CA),
+  "ca set --auto": {
+    ...form(SHARE_CA),
+    whyNot: () =>
+      cluster.hostsByName.some(({ capabilities }) => capabilities?.includes("shared_ca") === false) &&
+      "a host is not upgraded",
+  },
   "ca status": { label: "CA status", open: showCa, whyNot: seesLess },
   "cluster cpu": { label: "Common CPU", open: showCpus, whyNot: seesLess },
   "cluster reboot --cancel": {

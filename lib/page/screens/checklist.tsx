@@ -17,7 +17,8 @@ const REFRESH_MS = 30_000;
 
 const CLUSTER_BACKUP: FirstStep = {
   title: "Save the cluster's keys",
-  text: "No browser gets them. Run virtx cluster backup FILE as root on a CA holder (see virtx ca status), " +
+  text:
+    "The keys never reach a browser. Run virtx cluster backup FILE as root on a CA holder (see virtx ca status), " +
     "and keep the file outside the cluster.",
   link: ["Read how", "/manual/cluster/disaster-recovery"],
   isDone: async (signal) => (await ask("GET /cluster/ca", { signal })).backup !== undefined,

@@ -86,6 +86,7 @@ export function VmScreen(
     ...featureTabs,
     { path: "operations", title: "Operations" },
   ];
+  const isProtected = !!value?.def.deletion_protection;
   const featureTab = featureTabs.find(({ path }) => path === tab);
   return (
     <>
@@ -131,9 +132,9 @@ export function VmScreen(
         : tab === "disks"
         ? value && <Disks vm={vm} read={value} />
         : tab === "snapshots"
-        ? <Snapshots vm={vm} />
+        ? <Snapshots vm={vm} isProtected={isProtected} />
         : featureTab
-        ? <featureTab.Screen vm={vm} />
+        ? <featureTab.Screen vm={vm} isProtected={isProtected} />
         : formTab
         ? <formTab.Form vm={vm} latest={value} />
         : value && <Overview row={vm} vm={value} />}

@@ -17,6 +17,8 @@ import { showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { libvirtSnapshotAdvice } from "../../model/storage/libvirt_snapshots.ts";
+import { ProtectionNote } from "../actions/protection_note.tsx";
+import type { VmTabProps } from "../parts/feature.ts";
 
 /** A snapshot in the tree. Without one, it is the VM's present state. */
 interface Branch {
@@ -26,7 +28,7 @@ interface Branch {
 }
 
 /** The snapshots of a VM, as a tree. */
-export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
+export function Snapshots({ vm, isProtected }: VmTabProps): JSX.Element {
   const { value, error } = useListed("GET /vms/{uuid}/snapshots", { uuid: vm.uuid });
   const may = cluster.mayOperate(vm);
   return (
@@ -58,12 +60,13 @@ export function Snapshots({ vm }: { readonly vm: VmRow }): JSX.Element {
       rowActions={({ snapshot }) =>
         snapshot
           ? [
-            { label: "Revert", may, run: () => revert(vm, snapshot) },
+            { label: "Revert", may: may && !isProtected, run: () => revert(vm, snapshot) },
             { label: "Edit", may, run: () => edit(vm, snapshot) },
             { label: "Delete", may, isDangerous: true, run: () => remove(vm, snapshot) },
           ]
           : []}
     >
+      {isProtected && !!value?.items.length && <ProtectionNote vm={vm} prevents="a revert" />}
       {value?.libvirt && <Note tone="warn">{libvirtSnapshotAdvice(vm.uuid, value.libvirt)}.</Note>}
       {value?.unfinished && <Note tone="warn">Files of deleted snapshots are still to be merged.</Note>}
     </List>

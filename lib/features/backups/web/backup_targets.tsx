@@ -25,7 +25,12 @@ import { useAbsence } from "../../../page/live/absences.ts";
 /** Each listing runs restic against the remote repository. */
 const OFFSITE_MS = 3_600_000;
 
-export const ADD_TARGET: Offer = { label: "Add backup target", may: "admin", run: () => edit() };
+export const ADD_TARGET: Offer = {
+  label: "Add backup target",
+  may: "admin",
+  needsSecured: true,
+  run: () => edit(),
+};
 
 export function BackupTargets(): JSX.Element {
   const { value, error } = useListed("GET /backup-targets", {});

@@ -11,18 +11,19 @@ import { browse } from "./backup_files.tsx";
 import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "./backup_forms.tsx";
 import { useJson } from "../../../page/live/answers.ts";
 import { useListed } from "../../../page/live/calls.ts";
-import type { VmRow } from "../../../page/live/messages.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { Ago, Note } from "../../../page/parts/basics.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
 import { useAbsence } from "../../../page/live/absences.ts";
+import { ProtectionNote } from "../../../page/actions/protection_note.tsx";
+import type { VmTabProps } from "../../../page/parts/feature.ts";
 
 /** Listing all backups reads every manifest. With many VMs, it is only done on request. */
 const ALL_MS = 300_000, MANY_VMS = 500;
 
 /** The backups of a VM, or of all VMs including deleted ones. The latest comes first. */
-export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
+export function Backups({ vm, isProtected }: Partial<VmTabProps>): JSX.Element {
   const query = { partial: true }, [waits, setWaits] = useState(!vm && cluster.vms.size > MANY_VMS);
   const own = useListed("GET /vms/{uuid}/backups", vm && { uuid: vm.uuid, query });
   const all = useListed("GET /backups", vm || waits ? undefined : { query }, ALL_MS);
@@ -34,7 +35,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
     const may = cluster.mayRestore(backup.vm, backup.vmdef), isSound = may && backup.flaw === "";
     const isCharged = backup.charged !== undefined && scope?.limits?.disk !== undefined;
     return [
-      { label: "Restore", may: isSound, run: () => restore(backup) },
+      { label: "Restore", may: isSound && !isProtected, run: () => restore(backup) },
       { label: "Restore as new", may: isSound, run: () => restoreAsNew(backup) },
       { label: "Files", may: isSound && (scope?.file_restore || "admin"), run: () => browse(backup) },
       { label: "Verify", may, run: () => verify(backup) },
@@ -98,6 +99,7 @@ export function Backups({ vm }: { readonly vm?: VmRow }): JSX.Element {
           Pool {pool} does not answer on this host; its backups are left out.
         </Note>
       ))}
+      {vm && isProtected && !!value?.items.length && <ProtectionNote vm={vm} prevents="a restore in place" />}
     </List>
   );
 }

@@ -151,7 +151,12 @@ function stateOf({ uuid, name, state, why, next, nextin }: HaHost, kind: "vm" | 
 
 function fenceOffers(host: HostRow, device: FenceDeviceListItem | undefined): readonly Offer[] {
   const { uuid, name } = host;
-  const set: Offer = { label: "Set device", may: "admin", run: () => setDevice(host, device) };
+  const set: Offer = {
+    label: "Set device",
+    may: "admin",
+    needsSecured: true,
+    run: () => setDevice(host, device),
+  };
   if (!device) return [set];
   const others = [...cluster.hosts.keys()].filter((one) => one !== uuid && cluster.answers(one));
   return [

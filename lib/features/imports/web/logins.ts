@@ -8,6 +8,7 @@ import type { Offer } from "../../../page/parts/list.tsx";
 export const LOG_IN: Offer = {
   label: "Add vSphere login",
   may: "admin",
+  needsSecured: true,
   run: () =>
     showForm({
       title: "Log in to vSphere",

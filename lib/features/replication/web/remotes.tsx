@@ -39,8 +39,18 @@ const OWN_ADDRESS = {
   isAdvanced: true,
 } as const;
 
-export const INVITE_REMOTE: Offer = { label: "Invite a cluster", may: "admin", run: invite };
-export const ADD_REMOTE: Offer = { label: "Accept an invitation", may: "admin", run: add };
+export const INVITE_REMOTE: Offer = {
+  label: "Invite a cluster",
+  may: "admin",
+  needsSecured: true,
+  run: invite,
+};
+export const ADD_REMOTE: Offer = {
+  label: "Accept an invitation",
+  may: "admin",
+  needsSecured: true,
+  run: add,
+};
 
 export function Remotes(): JSX.Element {
   const { value, error } = useListed("GET /remotes", {});

@@ -17,6 +17,7 @@ import {
   switchOver,
   test,
 } from "./replica_forms.tsx";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const REFRESH_MS = 5_000;
 
@@ -45,7 +46,7 @@ export function Replicas(): JSX.Element {
         ) && ["Size here", ({ size, points }) =>
           size > 0 && twoLines(bytesText(size), counted(points.length, "point"))],
         !!value?.items.some(({ losses }) => losses?.length) && ["If it moves", ({ losses = [] }) =>
-          capitalised(losses.join("; "))],
+          advised(capitalised(losses.join("; ")))],
       ]}
       actions={[REPLICATE, REPLICATE_MATCHING]}
       rowActions={offersFor}
