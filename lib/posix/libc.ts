@@ -195,7 +195,7 @@ export class Libc implements Disposable {
     }
   }
 
-  /** An attribute in /sys whose driver may block, read on another thread. Undefined if that fails. */
+  /** The first page of a kernel file that may block, read on another thread. Undefined if that fails. */
   async readSlowAttribute(path: string): Promise<string | undefined> {
     const content = await this.#readOnPool(path, this.pageBytes, 0);
     return content && this.#decoder.decode(content);

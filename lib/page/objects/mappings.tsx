@@ -19,6 +19,12 @@ const SOURCES = { pci: "0000:03:00.0", usb: "1-4.2", mdev: "Its UUID", directory
 /** The choice for a device that is not listed. */
 const OTHER = "other";
 
+/** Each type has its own choice, and each device its own consent, so that neither carries over to another. */
+type MappingValues =
+  & { readonly kind: keyof typeof KINDS }
+  & Readonly<Record<"name" | "source" | keyof typeof KINDS, string>>
+  & Readonly<Record<`consent ${string}`, boolean>>;
+
 interface AddOptions {
   readonly device?: HostDevice;
   /** Gets the name of the new mapping. */
@@ -80,16 +86,15 @@ export async function addMapping(uuid: string, { device: first, after }: AddOpti
   const free = devices.filter(({ problem, source }) =>
     !problem && !mappings.some((one) => one.source === source)
   );
-  const initial = {
+  const initial: MappingValues = {
     name: "",
-    kind: ((first ?? free[0])?.kind ?? "pci") as keyof typeof KINDS,
-    // One choice for each type, so that none outlasts a change of the type.
+    kind: (first ?? free[0])?.kind ?? "pci",
     ...{ pci: "", usb: "", mdev: "", directory: "" },
     ...first && { [first.kind]: first.source },
     source: "",
-    consent: false as boolean,
+    ...Object.fromEntries(devices.map(({ source }) => [`consent ${source}`, false])),
   };
-  const choiceIn = (values: typeof initial) => {
+  const choiceIn = (values: MappingValues) => {
     const offered = free.filter(({ kind }) => kind === values.kind);
     const isTyped = offered.length === 0 || values[values.kind] === OTHER;
     const source = isTyped ? values.source.trim() : values[values.kind];
@@ -120,7 +125,7 @@ export async function addMapping(uuid: string, { device: first, after }: AddOpti
           hint: refused && `No device is available. For ${refused.source}: ${refused.problem}.`,
         },
         !!device?.provides.length && {
-          key: "consent",
+          key: `consent ${device.source}` as const,
           label: `${host} can do without ${listed(device.provides)}`,
           isRequired: true,
           hint: "A host that loses its system disk or its cluster network fails, with all its VMs.",

@@ -29,7 +29,7 @@ export function hostFactsReader({ libc, hypervisor, monitor }: Core): () => Prom
     nics: async () => await readNics(sysfs, await listInterfaces()),
     disks: () => readDisks(sysfs, mountsIn(libc.readKernelFile(MOUNTS_FILE))),
     devices: () => readDevices(sysfs, names),
-    outdated: () => outdatedVms([...monitor.domains()], hypervisor),
+    outdated: () => outdatedVms([...monitor.domains()], hypervisor, libc),
   });
 }
 

@@ -4,6 +4,7 @@ import { unescapeXml } from "../../../domain_xml/xml/element.ts";
 import { isActive, type LocalDomain } from "../../../host/local_domains.ts";
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import type { OutdatedVm } from "../../../model/api.gen.ts";
+import type { Libc } from "../../../posix/libc.ts";
 import { unlessMissing } from "../../../posix/unless_missing.ts";
 import { byName } from "../../../std/by_name.ts";
 import { readQemuLog } from "./logs.ts";
@@ -19,7 +20,8 @@ const START_LINE = /^[\d :.+-]+: starting up libvirt version: .*?qemu version: (
  */
 export async function outdatedVms(
   domains: readonly LocalDomain[],
-  hypervisor: Pick<Hypervisor, "qemuStarted">,
+  hypervisor: Pick<Hypervisor, "qemuStarted" | "qemuPid">,
+  libc: Pick<Libc, "readSlowAttribute">,
 ): Promise<readonly OutdatedVm[]> {
   const installed = new Map<string, Promise<number>>();
   const outdated: OutdatedVm[] = [];
@@ -28,7 +30,12 @@ export async function outdatedVms(
     const started = hypervisor.qemuStarted(name);
     const emulator = /\n {4}<emulator>([^<]+)</.exec(xml)?.[1];
     if (started === undefined || emulator === undefined) continue;
-    if (await installed.getOrInsertComputed(unescapeXml(emulator, "kept"), installedAt) <= started) continue;
+    // The definition may name a wrapper script, which an update leaves alone.
+    const pid = hypervisor.qemuPid(uuid, name);
+    const command = pid === undefined ? undefined : await libc.readSlowAttribute(`/proc/${pid}/cmdline`);
+    const [program = ""] = command?.split("\0", 1) ?? [];
+    const executable = program.startsWith("/") ? program : unescapeXml(emulator, "kept");
+    if (await installed.getOrInsertComputed(executable, installedAt) <= started) continue;
     const qemu = [...(await readQemuLog(name, LOG_BYTES)).matchAll(START_LINE)].at(-1)?.[1];
     outdated.push({ uuid, name: summary.name, started, qemu });
   }

@@ -110,6 +110,7 @@ Deno.test("a source that hangs or fails costs only its field, and is not started
 
 Deno.test("a VM is outdated if its own emulator was replaced or removed since it started", async () => {
   await using root = await TempDir.create();
+  using libc = Libc.open();
   await Deno.writeTextFile(`${root.path}/qemu`, "");
   await Deno.utime(`${root.path}/qemu`, 0, 0); // as a package does
   const installed = Number((await Deno.stat(`${root.path}/qemu`)).ctime);
@@ -120,12 +121,16 @@ Deno.test("a VM is outdated if its own emulator was replaced or removed since it
       runstate,
       xml: `\n    <emulator>${root.path}/${emulator}</emulator>`,
     }) as LocalDomain;
-  const outdated = await outdatedVms([
-    domain("old", Runstate.running),
-    domain("old-paused", Runstate.paused),
-    domain("old-off", Runstate.poweroff),
-    domain("new", Runstate.running),
-    domain("removed", Runstate.running, "gone"),
-  ], { qemuStarted: (name) => installed + (name.startsWith("old") ? -1 : 1) });
+  const outdated = await outdatedVms(
+    [
+      domain("old", Runstate.running),
+      domain("old-paused", Runstate.paused),
+      domain("old-off", Runstate.poweroff),
+      domain("new", Runstate.running),
+      domain("removed", Runstate.running, "gone"),
+    ],
+    { qemuStarted: (name) => installed + (name.startsWith("old") ? -1 : 1), qemuPid: () => undefined },
+    libc,
+  );
   assert.deepEqual(outdated.map(({ name }) => name), ["old", "old-paused", "removed"]);
 });
