@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren } from "preact";
-import { useRef } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import { Runstate } from "../../model/enums.ts";
 import { inBackground } from "../../std/background.ts";
 import { ACTIONS, perform, targetsOf } from "../actions/actions.tsx";
@@ -13,6 +13,7 @@ import { ManualLink } from "../parts/manual_link.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
 import { type ConnectionState, hasGuest } from "./connection.ts";
+import { Controls, TouchKeys, type WithKeyboard } from "./controls.tsx";
 
 /** What both kinds of console get. */
 export interface ConsoleProps {
@@ -23,7 +24,7 @@ export interface ConsoleProps {
 
 /** The bar above a console, and what covers it while it is not connected. */
 export function Frame(
-  { vm, notes, kind, state, tools, refusal, children }: Parent & ConsoleProps & {
+  { vm, notes, kind, state, keyboard, tools, refusal, children }: Parent & WithKeyboard & ConsoleProps & {
     readonly kind: "screen" | "serial";
     readonly state: ConnectionState;
     readonly tools?: ComponentChildren;
@@ -56,7 +57,7 @@ export function Frame(
       </button>
     );
   return (
-    <div class="console">
+    <div class="console" style={{ maxHeight: useVisibleHeight() }}>
       <header>
         <div class="row">
           <a
@@ -77,6 +78,7 @@ export function Frame(
           <a href={`${path}/screen`} aria-current={kind === "screen" ? "page" : undefined}>VNC console</a>
           <a href={`${path}/serial`} aria-current={kind === "serial" ? "page" : undefined}>Serial</a>
         </nav>
+        <Controls vm={vm} keyboard={keyboard} />
         <div class="row">
           {button(ACTIONS.resume)}
           {tools}
@@ -110,9 +112,25 @@ export function Frame(
           )}
         </div>
       </main>
-      <footer class="muted">
-        The guest gets all keys. <kbd>Ctrl ]</kbd> goes to the buttons.
+      <footer>
+        <TouchKeys keyboard={keyboard} />
+        <p class="muted roomy">
+          The guest gets all keys. <kbd>Ctrl ]</kbd> goes to the buttons.
+        </p>
       </footer>
     </div>
   );
+}
+
+/** A phone's keyboard covers the page without resizing it, which would hide the prompt and the keys. */
+function useVisibleHeight(): string {
+  const [height, setHeight] = useState("none");
+  useEffect(() => {
+    const viewport = visualViewport;
+    if (viewport === null) return;
+    const resized = (): void => setHeight(`${Math.round(viewport.height * viewport.scale)}px`);
+    viewport.addEventListener("resize", resized);
+    return () => viewport.removeEventListener("resize", resized);
+  }, []);
+  return height;
 }

@@ -6,7 +6,8 @@ export default class RFB extends EventTarget {
   scaleViewport: boolean;
   background: string;
   focus(): void;
-  sendCtrlAltDel(): void;
+  /** The guest's LED, or null while it is unknown. noVNC has no public way to read it. */
+  readonly _remoteCapsLock: boolean | null;
   /** Presses and releases a key, unless `down` is given. */
   sendKey(keysym: number, code: string | null, down?: boolean): void;
 }

@@ -8,6 +8,8 @@ import { request } from "../live/api.ts";
 import { Check } from "../parts/forms.tsx";
 import { hasGuest, useConnection } from "./connection.ts";
 import { type ConsoleProps, Frame } from "./frame.tsx";
+import type { Keyboard } from "./keyboard.ts";
+import { serialKeyboard } from "./serial_keyboard.ts";
 
 /** The most output that is compared with the end of the log. */
 const OVERLAP_MAX = 8_192;
@@ -41,6 +43,7 @@ export function Serial({ vm: { uuid }, vm, notes }: ConsoleProps) {
     };
   }, []);
   const [takeovers, setTakeovers] = useState(0);
+  const [keyboard, setKeyboard] = useState<Keyboard>();
   const isForced = useRef(false);
   const state = useConnection({
     uuid,
@@ -51,7 +54,7 @@ export function Serial({ vm: { uuid }, vm, notes }: ConsoleProps) {
       return consolePath(uuid, { force });
     },
     protocol: CONSOLE_PROTOCOL,
-    use: (socket, hasMoved) => attach(terminal, socket, hasMoved ? undefined : uuid),
+    use: (socket, hasMoved) => attach(terminal, socket, hasMoved ? undefined : uuid, setKeyboard),
     key: takeovers,
   });
   const takeOver = () => {
@@ -71,7 +74,15 @@ export function Serial({ vm: { uuid }, vm, notes }: ConsoleProps) {
   );
   const tools = <Check value={isSpoken} set={setSpoken}>Screen reader</Check>;
   return (
-    <Frame vm={vm} notes={notes} kind="serial" state={state} tools={tools} refusal={refusal}>
+    <Frame
+      vm={vm}
+      notes={notes}
+      kind="serial"
+      state={state}
+      keyboard={state === "open" ? keyboard : undefined}
+      tools={tools}
+      refusal={refusal}
+    >
       <div ref={element} class="display" />
     </Frame>
   );
@@ -87,7 +98,13 @@ async function readLog(uuid: string): Promise<Uint8Array> {
  * Connects the terminal to a socket until that closes.
  * @param logged the VM whose log takes the place of what the terminal shows
  */
-function attach(terminal: Terminal, socket: WebSocket, logged: string | undefined): void {
+function attach(
+  terminal: Terminal,
+  socket: WebSocket,
+  logged: string | undefined,
+  setKeyboard: (keyboard: Keyboard | undefined) => void,
+): void {
+  setKeyboard(undefined);
   /** Output that has arrived while the log is read. */
   let early: number[] | undefined = logged === undefined ? undefined : [];
   let unsent = new Uint8Array();
@@ -117,6 +134,7 @@ function attach(terminal: Terminal, socket: WebSocket, logged: string | undefine
     }
     if (socket.readyState !== WebSocket.OPEN) return;
     const typing = terminal.onData((text) => send(new TextEncoder().encode(text)));
+    setKeyboard(serialKeyboard(terminal, socket));
     socket.addEventListener("close", () => typing.dispose());
   };
   socket.addEventListener("open", () => inBackground(begin()));

@@ -31,6 +31,8 @@ const PATHS = {
   check: "M5 12.5l4.5 4.5L19 7.5",
   alert: "M12 4l9 16H3zM12 10v4M12 17h.01",
   back: "M19 12H5M11 6l-6 6 6 6",
+  chevron: "M9 6l6 6-6 6",
+  disc: "M12 3a9 9 0 100 18 9 9 0 000-18zM12 10a2 2 0 100 4 2 2 0 000-4z",
   keys: "M3 6h18v12H3zM7 10h.01M12 10h.01M17 10h.01M8 14h8",
   full: "M4 9V4h5M20 9V4h-5M4 15v5h5M20 15v5h-5",
   book: "M6 3h13v18H6zM10 8h5M10 12h5",

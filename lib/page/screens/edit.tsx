@@ -6,7 +6,7 @@ import { formatSize } from "../../cli/output/units.ts";
 import { DiskBus, DiskDevice, NetModel } from "../../model/enums.ts";
 import { isKeptNet } from "../../model/definition/kept.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
-import { allDisks, type Disk, vcpus, type Vmdef } from "../../model/vm.ts";
+import { allDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import { escaped } from "../parts/flags.ts";
 import { Field } from "../parts/forms.tsx";
 import { IsoField } from "../parts/iso_field.tsx";
@@ -20,6 +20,7 @@ import { flagWords, newDiskWord, nicTitle, sizeWord } from "./form_parts.tsx";
 import { type Nic, NicFields, nicOf, nicWord } from "./nic_fields.tsx";
 import { isWindows, profileOf, windowsBus, windowsNicModel } from "../../model/definition/os_profile.ts";
 import { wordOf } from "../../model/words.ts";
+import { cdDrives } from "../actions/cd_forms.ts";
 
 /** Only what the user has changed. So it can be applied to a definition that somebody else has changed. */
 interface Changes {
@@ -53,10 +54,6 @@ function fieldsOf(def: Vmdef) {
     cpus: String(def.cpudef.online ?? vcpus(def.cpudef)),
     memory: formatSize(def.memory.total, ""),
   };
-}
-
-function drivesOf(def: Vmdef): readonly Disk[] {
-  return allDisks(def).filter(({ device }) => device === DiskDevice.cdrom);
 }
 
 /** The bus and NIC of new devices. */
@@ -100,7 +97,7 @@ function flagsOf(
     return `${nicWord({ ...before, ...nics[net.mac] }, before)},mac=${net.mac}`;
   });
   const implied = usualDevices(def, profileOf(def.os) !== undefined);
-  const drives = drivesOf(def);
+  const drives = cdDrives(def);
   const goneDrives = drives.filter(({ id }) => removed.includes(id ?? ""));
   // --cdrom counts the drives that stay.
   const cdrom = Object.entries(media).flatMap(([key, medium]) => {
@@ -132,7 +129,7 @@ function flagsOf(
 function Fields({ host, def, changes, change, faults }: Editing<Changes> & { readonly host: string }) {
   const { fields, sizes, removed, newDisks, newNets, nics, media } = changes;
   const usual = usualDevices(def, isWindows(def.os));
-  const drives = drivesOf(def);
+  const drives = cdDrives(def);
   const driveCount = Math.max(drives.length, ...Object.keys(media).map((at) => Number(at) + 1));
   const insert = (at: number, medium: string): void => {
     const { [at]: _, ...others } = media;

@@ -237,9 +237,12 @@ function NewVmForm(
             <IsoField label="ISO file" {...field("cdrom")} />
           </div>
         )}
-        {values.system === FROM_CD && (values.os || preset.os || values.drivers) && (
+        {values.system === FROM_CD && (values.os || preset.os || values.cdrom || values.drivers) && (
           <div class="whole">
-            <IsoField label="Driver ISO (virtio-win)" {...field("drivers")} />
+            <IsoField
+              label={values.os || preset.os ? "Driver ISO (virtio-win)" : "Second CD"}
+              {...field("drivers")}
+            />
           </div>
         )}
         <Field label="vCPUs" type="number" {...field("cpus")} />

@@ -25,6 +25,7 @@ import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { FileField } from "../parts/file_field.tsx";
 import { growDisk } from "./grow_disk.tsx";
+import { bootFromCd } from "../actions/cd_forms.ts";
 
 interface Props {
   readonly vm: VmRow;
@@ -217,19 +218,6 @@ function rescan(vm: VmRow): void {
       words: ["vm", "rescan", ...vmWords([vm])],
       effects: ["The guest sees the new size of LUNs that have grown."],
       done: "The disks were rescanned.",
-    }),
-  });
-}
-
-function bootFromCd(vm: VmRow): void {
-  showForm({
-    title: `Boot ${vm.name} from its CD?`,
-    action: "Boot",
-    plan: () => ({
-      call: call("POST /vms/{uuid}/runstate/boot", { uuid: vm.uuid, body: { once: "cdrom" } }),
-      words: ["vm", "start", ...vmWords([vm]), "--boot", "cdrom"],
-      effects: ["It boots from the CD this once, and powers off when it reboots."],
-      done: `${vm.name} was started.`,
     }),
   });
 }
