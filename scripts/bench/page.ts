@@ -18,9 +18,19 @@ const bench: Bench = async () => {
   };
   using _churn = crowd.churn();
   const rows = [];
+  const groupBy = (by: string): Promise<unknown> => page.getByLabel("Grouping").selectOption(by);
   const views = {
     "by name": () => Promise.resolve(),
-    "by state": () => page.getByRole("button", { name: "State" }).click(),
+    "grouped by host": () => groupBy("host"),
+    "in 1,000 stacks": () => groupBy("stack"),
+    "grouped by a tag, and collapsed": async () => {
+      await groupBy("tag:team");
+      await page.getByRole("button", { name: "Collapse all" }).click();
+    },
+    "by state": async () => {
+      await groupBy("");
+      await page.getByRole("button", { name: "State" }).click();
+    },
     "on the home page": () => page.getByRole("link", { name: "Cluster" }).click(),
   };
   for (const [view, show] of Object.entries(views)) {

@@ -14,6 +14,7 @@ import { DeleteDialog } from "./delete_dialog.tsx";
 import { Confirmation, MigrateDialog } from "./dialogs.tsx";
 import { changeEach, modernizeEach, SHUTDOWN_S } from "./requests.ts";
 import { lacksLeases, NEEDS_LEASES } from "../live/leases.ts";
+import type { Selection } from "./bulk_forms.tsx";
 
 /** Something that a user can do with VMs. Buttons, menus, keys and the palette all come from these. */
 export interface Action {
@@ -33,6 +34,8 @@ export interface Action {
   readonly tab?: string;
   /** Loads what opens its form. It is for one VM at a time. */
   readonly form?: () => Promise<(vm: VmRow) => void | Promise<void>>;
+  /** The form for several VMs. */
+  readonly bulkForm?: () => Promise<(selection: Selection) => void>;
   readonly isDangerous?: boolean;
   readonly run?: (vms: readonly VmRow[], words: readonly string[]) => void;
 }
@@ -172,6 +175,7 @@ export const ACTIONS = {
     states: [running, ...OFF],
     noun: "snapshot",
     form: async () => (await import("./copy_forms.tsx")).snapshot,
+    bulkForm: async () => (await import("./bulk_forms.tsx")).snapshot,
   },
   backup: {
     label: "Back up",
@@ -179,6 +183,7 @@ export const ACTIONS = {
     command: ["backup"],
     states: [running, ...OFF],
     form: async () => (await import("./copy_forms.tsx")).backup,
+    bulkForm: async () => (await import("./bulk_forms.tsx")).backup,
   },
   clone: {
     label: "Clone",
@@ -220,6 +225,7 @@ export const ACTIONS = {
     command: ["update", "--custom", "NAME=VALUE"],
     states: [running, paused, ...OFF],
     form: async () => (await import("./setting_forms.ts")).tags,
+    bulkForm: async () => (await import("./bulk_forms.tsx")).tags,
   },
   ha: {
     label: "High availability",
@@ -291,8 +297,8 @@ export const ACTIONS = {
 export const ALL_ACTIONS: readonly Action[] = Object.values(ACTIONS);
 
 /** Whether the user could do it with so many VMs, if they were in the right state. */
-export function isAvailable({ tab, form, needsAdmin }: Action, count: number): boolean {
-  return !((tab || form) && count > 1) && (!needsAdmin || cluster.may("admin"));
+export function isAvailable({ tab, form, bulkForm, needsAdmin }: Action, count: number): boolean {
+  return !((tab || form && !bulkForm) && count > 1) && (!needsAdmin || cluster.may("admin"));
 }
 
 /** Those of the VMs with which an action is possible now. */
@@ -333,7 +339,12 @@ export function perform(action: Action, vms: readonly VmRow[]): void {
   const [first] = targets;
   if (first === undefined) tell("info", `${action.label} is not possible: ${whyNot(action, vms)}.`);
   else if (action.tab) go(`/ui/vms/${first.uuid}/${action.tab}`);
-  else if (action.form) {
+  else if (action.bulkForm && vms.length > 1) {
+    const omitted = [...new Set(vms).difference(new Set(targets))];
+    action.bulkForm().then((open) => open({ vms: targets, omitted })).catch((error) =>
+      tell("bad", messageOf(error))
+    );
+  } else if (action.form) {
     action.form().then((open) => open(first)).catch((error) => tell("bad", messageOf(error)));
   } else action.run?.(targets, commandOf(action, targets));
 }

@@ -17,6 +17,8 @@ import { Icon } from "../parts/icon.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { tagLinks } from "../parts/tags.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
+import { GroupRow } from "./vm_group_controls.tsx";
+import { idOf, isGroup, type ListLine, type VmGroup } from "./vm_groups.ts";
 
 /** As in the style sheet. Only the rows in the window exist, and this many above and below it. */
 const ROW_PX = 36;
@@ -47,17 +49,21 @@ export function sorted(vms: readonly VmRow[]): readonly VmRow[] {
 
 export interface VmGridProps {
   readonly vms: readonly VmRow[];
+  /** The same, or their groups, each followed by its VMs unless it is collapsed. */
+  readonly lines: readonly ListLine[];
+  readonly fold: (group: VmGroup) => void;
   readonly chosen: ReadonlySet<string>;
   readonly choose: (chosen: ReadonlySet<string>) => void;
-  /** The VM that keys are about. The grid itself keeps the focus, so it is not lost when a row goes. */
+  /** The line that keys are about. The grid itself keeps the focus, so it is not lost when a row goes. */
   readonly cursor: string | undefined;
   readonly setCursor: (uuid: string | undefined) => void;
 }
 
 /** A table of any number of VMs. */
-export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) {
+export function VmGrid({ vms, lines, fold, chosen, choose, cursor, setCursor }: VmGridProps) {
   const grid = useRef<HTMLDivElement>(null);
-  const { first, rows, scrolled } = useWindow(grid, vms);
+  const { first, visible, scrolled } = useWindow(grid, lines);
+  const rows = visible.flatMap((line) => isGroup(line) ? [] : line);
   const hosts = rows.filter(({ runstate }) => runstate === Runstate.running).map(({ host }) => host);
   const [figures, addresses] = [useFigures(rows.map(({ host }) => host)), useAddresses(hosts)];
   const asked = rows.slice(0, LATEST_BACKUPS_MAX).map(({ uuid }) => uuid).join();
@@ -90,10 +96,15 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
     return cpu && cpu / 100 / vcpus;
   };
   const toggle = (uuid: string) => choose(chosen.symmetricDifference(new Set([uuid])));
+  const toggleGroup = (group: VmGroup): void => {
+    const members = new Set(group.vms.map(({ uuid }) => uuid));
+    choose(members.isSubsetOf(chosen) ? chosen.difference(members) : chosen.union(members));
+  };
   const pressed = (event: KeyboardEvent) => {
     const element = grid.current;
     if (element === null || event.target !== element) return;
-    const at = vms.findIndex(({ uuid }) => uuid === cursor);
+    const at = lines.findIndex((line) => idOf(line) === cursor);
+    const line = lines[at];
     const page = Math.floor(element.clientHeight / ROW_PX) - 1;
     const steps = {
       ArrowDown: 1,
@@ -105,20 +116,24 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
     };
     const step = steps[event.key as keyof typeof steps];
     if (step !== undefined) {
-      const to = Math.max(0, Math.min(vms.length - 1, at + step));
-      setCursor(vms[to]?.uuid);
+      const to = Math.max(0, Math.min(lines.length - 1, at + step));
+      setCursor(idOf(lines[to]));
       // The heading takes one row of the window.
       const least = (to + 2) * ROW_PX - element.clientHeight;
       element.scrollTop = Math.min(to * ROW_PX, Math.max(least, element.scrollTop));
       scrolled();
+    } else if (line && isGroup(line)) {
+      if (event.key === " ") toggleGroup(line);
+      else if (["Enter", line.isOpen ? "ArrowLeft" : "ArrowRight"].includes(event.key)) fold(line);
+      else return;
     } else if (cursor !== undefined && at >= 0 && event.key === " ") toggle(cursor);
     else if (at >= 0 && event.key === "Enter") go(`/ui/vms/${cursor}`);
     else return;
     event.preventDefault();
   };
   const focused = ({ target }: FocusEvent) => {
-    const top = vms[Math.ceil((grid.current?.scrollTop ?? 0) / ROW_PX)];
-    if (cursor === undefined && target === grid.current) setCursor(top?.uuid);
+    const top = lines[Math.ceil((grid.current?.scrollTop ?? 0) / ROW_PX)];
+    if (cursor === undefined && target === grid.current) setCursor(idOf(top));
   };
   const areAll = vms.length > 0 && chosen.size >= vms.length && vms.every(({ uuid }) => chosen.has(uuid));
   const sort = parameter("sort") || "name";
@@ -131,8 +146,8 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
       tabIndex={0}
       aria-label="Virtual machines"
       aria-multiselectable
-      aria-rowcount={vms.length + 1}
-      aria-activedescendant={rows.some(({ uuid }) => uuid === cursor) ? `vm-${cursor}` : undefined}
+      aria-rowcount={lines.length + 1}
+      aria-activedescendant={visible.some((line) => idOf(line) === cursor) ? `vm-${cursor}` : undefined}
       onScroll={scrolled}
       onKeyDown={pressed}
       onFocus={focused}
@@ -170,22 +185,39 @@ export function VmGrid({ vms, chosen, choose, cursor, setCursor }: VmGridProps) 
           <span class="unseen">Actions</span>
         </div>
       </div>
-      <div role="rowgroup" style={{ height: `${vms.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` }}>
-        {rows.map((vm, at) => (
-          <Row
-            key={vm.uuid}
-            vm={vm}
-            number={first + at + 2}
-            isChosen={chosen.has(vm.uuid)}
-            isCursor={vm.uuid === cursor}
-            {...factsOf(vm)}
-            load={loads(vm)}
-            address={addressOf(vm)}
-            activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
-            context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.mayOperate(vm)}`}
-            toggle={toggle}
-          />
-        ))}
+      <div
+        role="rowgroup"
+        style={{ height: `${lines.length * ROW_PX}px`, paddingTop: `${first * ROW_PX}px` }}
+      >
+        {visible.map((vm, at) =>
+          isGroup(vm)
+            ? (
+              <GroupRow
+                key={vm.id}
+                group={vm}
+                number={first + at + 2}
+                chosen={chosen}
+                isCursor={vm.id === cursor}
+                select={toggleGroup}
+                fold={fold}
+              />
+            )
+            : (
+              <Row
+                key={vm.uuid}
+                vm={vm}
+                number={first + at + 2}
+                isChosen={chosen.has(vm.uuid)}
+                isCursor={vm.uuid === cursor}
+                {...factsOf(vm)}
+                load={loads(vm)}
+                address={addressOf(vm)}
+                activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
+                context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.mayOperate(vm)}`}
+                toggle={toggle}
+              />
+            )
+        )}
       </div>
     </div>
   );
@@ -198,34 +230,37 @@ function since(time: number): string {
 }
 
 /** The rows that can be seen. If VMs come or go above them, the top one stays where it is. */
-function useWindow(grid: { readonly current: HTMLElement | null }, vms: readonly VmRow[]) {
+function useWindow(grid: { readonly current: HTMLElement | null }, lines: readonly ListLine[]) {
   const [, redraw] = useState(0);
-  const view = `${parameter("q")}\n${parameter("sort")}`;
+  const view = ["q", "sort", "group"].map(parameter).join("\n");
+  const canReorder = parameter("sort") !== "" || parameter("group") !== "";
   const shown = useRef({ view, index: 0, uuid: "", isAtTop: true });
   const last = shown.current;
   const isSameView = last.view === view;
-  const place = !isSameView || last.isAtTop || vms[last.index]?.uuid === last.uuid
+  const place = !isSameView || last.isAtTop || idOf(lines[last.index]) === last.uuid
     ? last.index
-    : vms.findIndex(({ uuid }) => uuid === last.uuid);
+    : lines.findIndex((line) => idOf(line) === last.uuid);
   // If the top row itself has gone, or has moved far because the order depends on its state, others stay.
-  const shift = place < 0 || (parameter("sort") !== "" && Math.abs(place - last.index) > 50)
-    ? 0
-    : place - last.index;
-  const index = isSameView ? Math.min(last.index + shift, Math.max(0, vms.length - 1)) : 0;
+  const shift = place < 0 || (canReorder && Math.abs(place - last.index) > 50) ? 0 : place - last.index;
+  const index = isSameView ? Math.min(last.index + shift, Math.max(0, lines.length - 1)) : 0;
   const scrolled = () => {
     const top = grid.current?.scrollTop ?? 0;
     const index = Math.floor(top / ROW_PX);
-    shown.current = { view, index, uuid: vms[index]?.uuid ?? "", isAtTop: top === 0 };
+    shown.current = { view, index, uuid: idOf(lines[index]) ?? "", isAtTop: top === 0 };
     redraw(index);
   };
   useLayoutEffect(() => {
     if (grid.current === null) return;
-    if (isSameView && shift === 0) return void (last.uuid = vms[last.index]?.uuid ?? "");
+    if (isSameView && shift === 0) return void (last.uuid = idOf(lines[last.index]) ?? "");
     grid.current.scrollTop = isSameView ? grid.current.scrollTop + shift * ROW_PX : 0;
     scrolled();
   });
   const first = Math.max(0, index - SPARE_ROWS);
-  return { first, rows: vms.slice(first, index + Math.ceil(innerHeight / ROW_PX) + SPARE_ROWS), scrolled };
+  return {
+    first,
+    visible: lines.slice(first, index + Math.ceil(innerHeight / ROW_PX) + SPARE_ROWS),
+    scrolled,
+  };
 }
 
 interface RowProps {

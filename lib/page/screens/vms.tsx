@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { counted } from "../../cli/output/human.ts";
 import { keysFor } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
@@ -7,7 +7,7 @@ import { useAnswer } from "../live/answers.ts";
 import { ask, messageOf } from "../live/api.ts";
 import { parameter, place, setParameter } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
-import { cluster } from "../live/store.ts";
+import { cluster, compareNames } from "../live/store.ts";
 import { Empty, Heading } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { useKeys } from "../parts/keys.ts";
@@ -16,6 +16,8 @@ import { OperationState } from "../parts/states.tsx";
 import { NewVmButton } from "./home_parts.tsx";
 import { addressIn, parseSearch, type SearchFacts } from "./search.ts";
 import { sorted, VmGrid } from "./vm_grid.tsx";
+import { GroupChoice } from "./vm_group_controls.tsx";
+import { Grouping, idOf, isGroup, type VmGroup } from "./vm_groups.ts";
 
 const STATES = [["", "All"], ["running", "Running"], ["off", "Off"], ["unknown", "Unknown"]] as const;
 const STATE_FILTER = /(^|[\s,]+)state=([^\s,]*)/;
@@ -55,7 +57,24 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
     setParameter("import", "");
     take(IMPORT);
   }, [parameter("import")]);
-  // Nothing is done with a VM that the list does not show.
+  const grouping = useMemo(
+    () =>
+      Grouping.of(parameter("group"), { hostName: (uuid) => cluster.hostName(uuid), compare: compareNames }),
+    [parameter("group")],
+  );
+  const lines = grouping?.linesOf(found) ?? found;
+  const [, redraw] = useState({});
+  const fold = (group: VmGroup): void => {
+    grouping?.toggle(group);
+    setCursor(group.id);
+    redraw({});
+  };
+  const foldAll = (): void => {
+    grouping?.toggleAll();
+    setCursor(undefined);
+    redraw({});
+  };
+  // Nothing is done with a VM that the search does not find.
   const selection = chosen.size === 0 ? [] : found.filter(({ uuid }) => chosen.has(uuid));
   const grid = () => document.getElementById("vms");
   useKeys({
@@ -72,7 +91,7 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
   const leaveSearch = (event: KeyboardEvent) => {
     if (event.key !== "Enter" && event.key !== "ArrowDown") return;
     event.preventDefault();
-    setCursor(found[0]?.uuid);
+    setCursor(idOf(lines.find((line) => !isGroup(line)) ?? lines[0]));
     grid()?.focus();
   };
   const state = STATE_FILTER.exec(search)?.[2] ?? "";
@@ -128,9 +147,21 @@ export function VmsScreen({ newVmOffers }: { readonly newVmOffers: readonly Offe
             </button>
           ))}
         </div>
+        <GroupChoice />
+        {grouping && (
+          <button type="button" onClick={foldAll}>{grouping.areOpen ? "Collapse all" : "Expand all"}</button>
+        )}
       </div>
       <div class="card list">
-        <VmGrid vms={found} chosen={chosen} choose={choose} cursor={cursor} setCursor={setCursor} />
+        <VmGrid
+          vms={found}
+          lines={lines}
+          fold={fold}
+          chosen={chosen}
+          choose={choose}
+          cursor={cursor}
+          setCursor={setCursor}
+        />
         <div id="search-problem" role="status">
           {found.length === 0 && (
             <Empty icon={total === 0 ? "vm" : "search"} title={total === 0 ? "No VMs yet" : "No VM matches"}>

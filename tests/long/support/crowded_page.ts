@@ -4,6 +4,7 @@ import { Runstate } from "../../../lib/model/enums.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
 import { hostEntry, numberedUuid, vmInfo } from "../../support/vm_info.ts";
 import { Browser } from "../../lab/support/browser.ts";
+import { stackField } from "../../../lib/model/stack.ts";
 
 const [HOSTS, VMS, UPDATES_PER_S] = [100, 10_000, 100];
 
@@ -23,7 +24,14 @@ export async function crowdedPage() {
   /** Adds or changes the VM with this number. */
   const put = (n: number, runstate: Runstate, name = `vm${n}`) =>
     inventory.putVm(
-      vmInfo({ uuid: numberedUuid(1e6 + n), name, host: numberedUuid(1000 + n % HOSTS), runstate, ts: ++ts }),
+      vmInfo({
+        uuid: numberedUuid(1e6 + n),
+        name,
+        host: numberedUuid(1000 + n % HOSTS),
+        runstate,
+        custom: [{ name: "team", value: `t${n % 20}` }, stackField(`app${n % 1000}`, name)],
+        ts: ++ts,
+      }),
     );
   for (let n = 0; n < VMS; n++) put(n, Runstate.running);
   const listeners = held.use(await Listeners.open(app, [{ hostname: "127.0.0.1", port: 0 }]));
