@@ -57,12 +57,7 @@ export class GuestAgents {
   /** For periodic use. An agent that still hangs is given up quickly, because a freeze would have to wait. */
   fileSystems(uuid: string): Promise<AgentReport["filesystems"]> {
     return this.#query(uuid, async (domain) => {
-      if (this.isSlow(uuid)) {
-        await guestInfo(domain, GuestInfoType.hostname, PROBE_S).catch((error) => {
-          // A refusal is a sign of life, too.
-          if (!(error instanceof VirtxError) || error.code === "no_guest_agent") throw error;
-        });
-      }
+      if (this.isSlow(uuid)) await probe(domain, PROBE_S);
       return (await guestInfo(domain, GuestInfoType.filesystem, COMMAND_S)).filesystems;
     });
   }
@@ -79,15 +74,17 @@ export class GuestAgents {
   /** @param what for messages: "set a password in" */
   run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
     const limitS = task.kind === "trim" || task.kind === "freeze" ? WRITING_S : COMMAND_S;
-    const whole = `${what} ${this.#nameOf(uuid)}`;
     const work = (domain: Domain): Promise<number> =>
       withAgentLimit(domain, limitS, async () => {
         const sent = task.kind === "sshkeys" ? { ...task, keys: await keyLines(domain, task) } : task;
         return await domain.call((libvirt, d) => send(libvirt, d, sent));
       });
-    const call = (): Promise<number> =>
-      this.#scheduler.use("agents", whole, (c) => withDomain(c, uuid, work), { timeoutMs: CALL_MS });
-    return withTurnLimit(whole, (signal) => this.#turns.task(uuid, call, signal));
+    return this.#task(what, uuid, work);
+  }
+
+  /** Fails as {@link run} would if the agent does not answer, but changes nothing. */
+  requireAnswer(what: string, uuid: string): Promise<void> {
+    return this.#task(what, uuid, (domain) => probe(domain, COMMAND_S));
   }
 
   /** virDomainInterfaceAddresses: what the host knows without asking the guest. */
@@ -95,6 +92,13 @@ export class GuestAgents {
     const what = `find the addresses of ${this.#nameOf(uuid)}`;
     const find = (domain: Domain) => interfaceAddresses(domain, AddressSource[source]);
     return this.#scheduler.use("agents", what, (connection) => withDomain(connection, uuid, find));
+  }
+
+  #task<T>(what: string, uuid: string, work: (domain: Domain) => Promise<T>): Promise<T> {
+    const whole = `${what} ${this.#nameOf(uuid)}`;
+    const call = (): Promise<T> =>
+      this.#scheduler.use("agents", whole, (c) => withDomain(c, uuid, work), { timeoutMs: CALL_MS });
+    return withTurnLimit(whole, (signal) => this.#turns.task(uuid, call, signal));
   }
 
   #query<T>(uuid: string, read: (domain: Domain) => Promise<T>): Promise<T> {
@@ -143,6 +147,13 @@ async function withAgentLimit<T>(domain: Domain, limitS: number, call: () => Pro
     await domain.call((libvirt, d) => libvirt.virDomainAgentSetResponseTimeout(d, AGENT_WAITS_FOREVER, 0))
       .catch(() => {}); // the guest or libvirt has gone
   }
+}
+
+/** Asks for a sign of life. A refusal is one, too. */
+async function probe(domain: Domain, limitS: number): Promise<void> {
+  await guestInfo(domain, GuestInfoType.hostname, limitS).catch((error) => {
+    if (!(error instanceof VirtxError) || error.code === "no_guest_agent") throw error;
+  });
 }
 
 function guestInfo(domain: Domain, types: number, limitS: number): Promise<AgentReport> {

@@ -9,7 +9,7 @@ import { errorMessage, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import type { KeyedMutex } from "../std/mutex.ts";
 import type { VmWork } from "./changes/work.ts";
-import { type FreezeOptions, thaw } from "./guest/freezes.ts";
+import { type FreezeOptions, requireThawable, thaw } from "./guest/freezes.ts";
 import type { VmHooks } from "./interfaces/hooks.ts";
 import type { BackupRuns } from "./local/backup_runs.ts";
 import type { LocalVms } from "./local/local_vms.ts";
@@ -84,6 +84,7 @@ export class DiskRecovery {
     this.#busy.add(uuid);
     try {
       if (readMark(xml, "frozen") !== undefined) {
+        await requireThawable(this.#o, uuid);
         await work.exclusively(uuid, "thaw", () => thaw(this.#o, uuid));
       }
       for (const cleanup of hooks.diskCleanups) {

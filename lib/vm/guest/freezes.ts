@@ -92,6 +92,13 @@ async function resume({ hypervisor }: FreezeOptions, uuid: string): Promise<void
   if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(uuid);
 }
 
+/** Fails if {@link thaw} would only wait for a hung agent. With the VM's lock, that would delay its stop. */
+export async function requireThawable({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {
+  const { agents } = hypervisor;
+  if (!agents.isSlow(uuid) || readMark(await hypervisor.definition(uuid), "frozen") === PAUSED) return;
+  if (hasConnectedAgent(await hypervisor.liveXml(uuid))) await agents.requireAnswer("thaw", uuid);
+}
+
 /** Thaws a guest that has the mark of {@link whileFrozen}. Needs the VM's lock. */
 export async function thaw(o: FreezeOptions, uuid: string): Promise<void> {
   const { hypervisor } = o;
