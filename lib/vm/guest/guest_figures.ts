@@ -22,7 +22,8 @@ import { settlesWithin } from "../../std/timeout.ts";
 import { GuestSurvey } from "./survey.ts";
 import { carriedStart, processStart } from "./uptime.ts";
 
-const FRESH_MS = 60_000;
+/** With the wait for the next sample, that makes a minute. */
+const FRESH_MS = 50_000;
 /** While a guest may still be starting its agent and mounting its disks, it is asked more often. */
 const BOOT_MS = 120_000;
 const BOOTING_FRESH_MS = 10_000;
