@@ -4,7 +4,7 @@ import { age, amount } from "../../cli/output/human.ts";
 import type { Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { DiskDevice, Firmware, Runstate } from "../../model/enums.ts";
-import { fullestFirst, NEARLY_FULL_PERCENT, percentUsed, reachableAddresses } from "../../model/guest.ts";
+import { reachableAddresses } from "../../model/guest.ts";
 import { allDisks, isTag, vcpus } from "../../model/vm.ts";
 import { type Action, ACTIONS, keysFor, perform, targetsOf } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
@@ -41,6 +41,7 @@ const DEFINITION_MS = 30_000;
 
 const Disks = lazy(async () => (await import("./vm_disks.tsx")).Disks);
 const FileSystems = lazy(async () => (await import("./vm_file_systems.tsx")).FileSystems);
+const FullNote = lazy(async () => (await import("./vm_file_systems.tsx")).FullNote);
 const Options = lazy(async () => (await import("./vm_settings.tsx")).OptionsForm);
 const CloudInit = lazy(async () => (await import("./vm_settings.tsx")).CloudInitForm);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
@@ -180,7 +181,6 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
     everyMs: DEFINITION_MS,
   });
   const guest = report.value;
-  const [fullest] = fullestFirst(guest?.filesystems ?? []);
   const { upsince, guestmemory } =
     useJson("GET /vms/{uuid}/metrics", hasGuest ? { uuid } : undefined, { everyMs: FIGURES_MS }).value ?? {};
   return (
@@ -199,12 +199,7 @@ function Overview({ row, vm }: { readonly row: VmRow; readonly vm: Vm }) {
           These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.
         </Note>
       )}
-      {fullest && percentUsed(fullest) >= NEARLY_FULL_PERCENT && (
-        <Note tone="warn">
-          {/* As plain text, a guest's mount point could pass for a remedy. */}
-          File system <code>{fullest.mountpoint}</code> is {percentUsed(fullest)} % full.
-        </Note>
-      )}
+      {guest && <FullNote vm={row} def={def} guest={report} />}
       <div class="columns">
         <Card
           title="Details"

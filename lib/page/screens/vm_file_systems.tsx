@@ -3,29 +3,41 @@ import type { JSX } from "preact";
 import { amount } from "../../cli/output/human.ts";
 import type { GuestFileSystem, GuestInfo } from "../../model/api.gen.ts";
 import { fileName } from "../../model/definition/new_paths.ts";
-import { fullestFirst, percentUsed } from "../../model/guest.ts";
+import { fullestFirst, NEARLY_FULL_PERCENT, percentUsed } from "../../model/guest.ts";
 import { canGrow } from "../../model/storage/disk_sizes.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { Answer } from "../live/answers.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Advice } from "../parts/advice.tsx";
-import { Meter } from "../parts/basics.tsx";
-import { List } from "../parts/list.tsx";
+import { Meter, Note } from "../parts/basics.tsx";
+import { isOffered, List, type Offer, take } from "../parts/list.tsx";
 import { growDisk } from "./grow_disk.tsx";
 
+interface Props {
+  readonly vm: VmRow;
+  readonly def: Vmdef;
+  readonly guest: Answer<GuestInfo>;
+}
+
+/** Warns of the fullest file system, if it is nearly full. */
+export function FullNote({ vm, def, guest }: Props): JSX.Element | null {
+  const [fullest] = fullestFirst(guest.value?.filesystems ?? []);
+  if (!fullest || percentUsed(fullest) < NEARLY_FULL_PERCENT) return null;
+  const offer = growOffer(vm, def, fullest);
+  // As plain text, a guest's mount point could pass for a remedy.
+  return (
+    <Note tone="warn">
+      File system <code>{fullest.mountpoint}</code> is {percentUsed(fullest)} % full.{" "}
+      {isOffered(offer) && (
+        <button type="button" class="link" onClick={() => take(offer)}>{offer.label}</button>
+      )}
+    </Note>
+  );
+}
+
 /** The file systems of a running guest, the fullest first. */
-export function FileSystems(
-  { vm, def, guest: { value, error } }: {
-    readonly vm: VmRow;
-    readonly def: Vmdef;
-    readonly guest: Answer<GuestInfo>;
-  },
-): JSX.Element {
-  const growable = allDisks(def).filter(canGrow).map(({ path }) => path);
-  // If the agent cannot tell the disk, the user chooses it.
-  const candidates = ({ disks = [] }: GuestFileSystem): readonly string[] =>
-    growable.filter((path) => disks.length === 0 || disks.includes(path));
+export function FileSystems({ vm, def, guest: { value, error } }: Props): JSX.Element {
   const why = error ?? value?.noagent;
   return (
     <List
@@ -53,11 +65,18 @@ export function FileSystems(
         ["Free", ({ total, used }) => amount(total - used)],
         ["Disk", ({ disks = [] }) => disks.map(fileName).join(", ") || "Unknown"],
       ]}
-      rowActions={(one) => [{
-        label: "Grow disk",
-        may: cluster.mayOperate(vm) && candidates(one).length > 0,
-        run: () => growDisk(vm, candidates(one)),
-      }]}
+      rowActions={(one) => [growOffer(vm, def, one)]}
     />
   );
+}
+
+/** If the agent cannot tell the disk, the user chooses it. */
+function growOffer(vm: VmRow, def: Vmdef, { disks = [] }: GuestFileSystem): Offer {
+  const paths = allDisks(def).filter(canGrow).map(({ path }) => path)
+    .filter((path) => disks.length === 0 || disks.includes(path));
+  return {
+    label: "Grow disk",
+    may: cluster.mayOperate(vm) && paths.length > 0,
+    run: () => growDisk(vm, paths),
+  };
 }
