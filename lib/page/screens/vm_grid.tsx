@@ -75,8 +75,9 @@ export function VmGrid({ vms, lines, fold, chosen, choose, cursor, setCursor }: 
     const { taken, partial } = backups?.items.find(({ vm }) => vm === uuid) ?? {};
     return {
       disks: disksize ? amount(disksize) : "–",
-      fullness: fullest ? percentUsed(fullest) : 0,
-      fullnessTitle: fullest && `File system ${fullnessText(fullest)}`,
+      warning: fullest && percentUsed(fullest) >= NEARLY_FULL_PERCENT
+        ? `File system ${fullnessText(fullest)}`
+        : undefined,
       uptime: upsince && runstate !== Runstate.poweroff ? since(upsince) : "–",
       backup: taken
         ? `${since(taken)}${partial ? ", partial" : " ago"}`
@@ -269,9 +270,7 @@ interface RowProps {
   readonly isChosen: boolean;
   readonly isCursor: boolean;
   readonly disks: string;
-  /** Of its fullest file system, in percent. */
-  readonly fullness: number;
-  readonly fullnessTitle: string | undefined;
+  readonly warning: string | undefined;
   readonly uptime: string;
   readonly backup: string;
   readonly load: number | undefined;
@@ -294,7 +293,7 @@ class Row extends Component<RowProps> {
 
   render() {
     const { vm, number, isChosen, isCursor, disks, load, uptime, backup, address, activity } = this.props;
-    const { fullness, fullnessTitle } = this.props;
+    const { warning } = this.props;
     const { uuid, name } = vm;
     const open = ({ target }: MouseEvent) => {
       const isOnControl = target instanceof Element && target.closest("a, button, label");
@@ -322,9 +321,7 @@ class Row extends Component<RowProps> {
         </div>
         <div role="gridcell" class="name">
           <a href={`/ui/vms/${uuid}`} tabIndex={-1} title={name}>{name}</a>
-          {fullness >= NEARLY_FULL_PERCENT && (
-            <span class="badge warn" title={fullnessTitle}>{fullness} % full</span>
-          )}
+          {warning && <span class="badge warn" role="img" aria-label={warning} title={warning} />}
         </div>
         <div role="gridcell" class="state">
           <VmState vm={vm} />
