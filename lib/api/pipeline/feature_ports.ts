@@ -4,6 +4,7 @@ import type { HaEvent, OwnerPolicy } from "../../model/cluster/ha.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { Forwarder } from "./forwarder.ts";
 import type { User } from "../../model/access/principal.ts";
+import type { CustomField } from "../../model/vm.ts";
 
 /** Who may use a managed network. */
 export interface NetworkPermissions {
@@ -15,6 +16,8 @@ export interface NetworkPermissions {
    */
   visibleTo(user: User): Promise<ReadonlySet<string>>;
   hasFirewall(group: string): Promise<boolean>;
+  /** The firewall groups that select a VM with these tags, each with the reason, such as `tag role=web`. */
+  firewallsByTag(tags: readonly CustomField[]): Promise<ReadonlyMap<string, string>>;
   /** Undefined if there is no such network. `users` are patterns for the names of tokens and groups. */
   permissionsOf(
     network: string,

@@ -38,6 +38,7 @@ export class NetworkGrants {
     if (original) await this.#checkGranted(user, withKeptSettings(def, original));
     await this.#checkGranted(user, withKeptSettings(def, before), before);
     await this.#checkManaged(user, def, before);
+    await this.#checkTags(user, def, before);
   }
 
   /** The managed networks that a user may use, and the other grants. Those of the scope come first. */
@@ -98,6 +99,21 @@ export class NetworkGrants {
         !networks.includes(one) && !kept.includes(one)
       );
       if (missing) throw notGiven(missing, await this.usable(user));
+    }
+  }
+
+  /** A tag gives a VM a firewall group as well. The scope's own tag is the administrator's choice. */
+  async #checkTags({ scope = {} }: User, def: Vmdef, before?: Vmdef): Promise<void> {
+    const { firewalls, custom = [] } = scope;
+    if (!firewalls || def.custom.length === 0) return;
+    const kept = await this.#ask((networks) =>
+      networks.firewallsByTag([custom, before?.custom ?? []].flat())
+    );
+    for (const [group, origin] of await this.#ask((networks) => networks.firewallsByTag(def.custom)) ?? []) {
+      // The group's name may be another team's secret.
+      if (!firewalls.includes(group) && !kept?.has(group)) {
+        throw notGiven(`the firewall group of ${origin}`, []);
+      }
     }
   }
 

@@ -4,7 +4,7 @@ import { unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { type Assignment, networkOf } from "../../../model/network.ts";
-import type { Vmdef } from "../../../model/vm.ts";
+import type { CustomField, Vmdef } from "../../../model/vm.ts";
 import type { ManagedNetworks } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import { inBackground } from "../../../std/background.ts";
@@ -90,6 +90,12 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
 
   async visibleTo(user: User): Promise<ReadonlySet<string>> {
     return await (await import("./visibility.ts")).visibleTo(user, this.o);
+  }
+
+  async firewallsByTag(tags: readonly CustomField[]): Promise<ReadonlyMap<string, string>> {
+    const { originsOf, tagsIn } = await import("./membership.ts");
+    const groups = await this.o.firewalls.all(() => undefined);
+    return originsOf([], undefined, tagsIn(tags), [...groups.values()]);
   }
 
   async hasFirewall(group: string): Promise<boolean> {

@@ -124,6 +124,28 @@ Deno.test("a team uses what it is granted", async (t) => {
     await refused(`POST ${vm}/backups/restore`, { backup });
   });
 
+  await t.step("a tag leads into no other firewall group", async () => {
+    const tagOf = { granted: "role=app", secret: "role=ops", base: "team=teal" };
+    for (const [group, tag] of Object.entries(tagOf)) {
+      await admin.does(`POST /firewalls/${group}`, { rules: [], tags: [tag] });
+    }
+    const teal = await team("teal", {
+      custom: { name: "team", value: "teal" },
+      private: true,
+      networks: ["network=default"],
+      firewalls: ["granted"],
+    });
+    const { vmdef } = defined("teal", "network=default");
+    const set = [{ name: "role", value: "ops" }];
+    const why = /the firewall group of tag role=ops is not given/;
+    await refused("POST /vms", { vmdef: { ...vmdef, custom: set } }, why, teal);
+    const tagging = `POST /vms/${await teal.does("POST /vms", { vmdef })}/tags`;
+    await refused(tagging, { set }, why, teal);
+    await teal.does(tagging, { set: [{ name: "role", value: "app" }] });
+    await admin.does(tagging, { set });
+    await teal.does(tagging, { set: [{ name: "env", value: "test" }] });
+  });
+
   await t.step("a token without a grant keeps its reach, and doctor names it", async () => {
     const old = await team("old", { name: "old*", private: true });
     const create = ["POST /vms?dry_run=true", defined("old", "bridge=br0")] as const;
