@@ -481,7 +481,7 @@ export class Trash {
   #reportForeign(id: string, paths: readonly string[]): void {
     this.#reported.add(id);
     const reason = `the trash has a file that nobody deleted, from ${paths.join(", ")}; ` +
-      `"virtx trash restore ${id}" puts it back once its path is free, "virtx trash empty --force ${id}" removes it`;
+      `virtx trash restore ${id} puts it back once its path is free, virtx trash empty --force ${id} deletes it`;
     this.#o.health?.report(causeOf(id), {
       code: "trash_foreign_file",
       subject: `object:trash/${id}`,

@@ -6,6 +6,7 @@
 import { type Role, ROLES } from "../access/principal.ts";
 import { type ActionRule, REMEDY_ACTIONS, type RemedyAction } from "./actions.ts";
 import { isUuid } from "../uuid.ts";
+import { quotedIn } from "./quoted_text.ts";
 
 /** What a message is about, as the subject of a problem. */
 export interface RemedySubject {
@@ -53,20 +54,28 @@ const PLACEHOLDER = /^(VM|NAME|POOL\/NAME|<.*>)$/;
 const AT_REMOTE = /^ (there|at the source)\b/;
 /** "… ends a guest that hangs" is not about the message's own VM. */
 const ABOUT_ANY_VM = /^ \w+ a (guest|VM)\b/;
-const SHELL_WORD = /^[\w/][\w@%+=:,./-]*$/;
+const SHELL_WORD = /^[\w/][\w@%+=:,./-]*(?<![,.:])$/;
 
-/** The commands of {@link REMEDY_ACTIONS} in a message, in their order. */
-export function suggestionsIn(message: string, subject?: RemedySubject): readonly Suggestion[] {
+/**
+ * The commands of {@link REMEDY_ACTIONS} in a message, in their order, except in quotes and names.
+ * @param names other names than the subject's that the message may have
+ */
+export function suggestionsIn(
+  message: string,
+  subject?: RemedySubject,
+  names: readonly string[] = [],
+): readonly Suggestion[] {
+  const isQuoted = quotedIn(message, subject ? [subject.name, ...names] : names);
   return Array.from(message.matchAll(COMMAND)).flatMap(({ 0: text, 1: name = "", 2: tail = "", index }) => {
     const words: readonly string[] = tail.match(/<[a-z ]+>|\S+/g) ?? [];
     const action = [...words.map((word) => `${name} ${word}`), name].find(isAction);
-    if (action === undefined) return [];
+    if (action === undefined || isQuoted(index, text.length)) return [];
     const [role, kind]: ActionRule = REMEDY_ACTIONS[action];
     const rest = message.slice(index + text.length);
     const [first = "-"] = words.filter((word) => word !== "--force");
     const given = first.startsWith("-") || PLACEHOLDER.test(first) ? undefined : first;
     const own = ABOUT_ANY_VM.test(rest) ? undefined : subjectOfKind(subject, kind);
-    const implied = given === undefined && own ? operandFor(own) : undefined;
+    const implied = given === undefined && own ? operandFor(own.name, own.uuid) : undefined;
     const operand = given ?? implied;
     const others = PLACEHOLDER.test(first) ? words.toSpliced(words.indexOf(first), 1) : words;
     const isOwn = given === undefined || given === own?.name;
@@ -102,7 +111,12 @@ export function refusedVm(message: string, uuid?: string): RemedySubject | undef
 
 /** A message with its remedies' complete commands. */
 export function withCommands(message: string, remedies: readonly Pick<Remedy, "text" | "command">[]): string {
-  return message.replace(COMMAND, (found) => remedies.find(({ text }) => text === found)?.command ?? found);
+  const isQuoted = quotedIn(message);
+  return message.replace(
+    COMMAND,
+    (found, _name, _tail, index) =>
+      isQuoted(index, found.length) ? found : remedies.find(({ text }) => text === found)?.command ?? found,
+  );
 }
 
 function isAction(name: string): name is RemedyAction {
@@ -119,7 +133,8 @@ function subjectOfKind(
   return isSuchObject ? { kind, name: subject.name.slice(kind.length + 1) } : undefined;
 }
 
-/** A command gets pasted, so it never has a name that a shell would interpret. */
-function operandFor({ name, uuid }: RemedySubject): string | undefined {
-  return SHELL_WORD.test(name) ? name : uuid;
+/** How a command names something: by its UUID if a shell or {@link suggestionsIn} would misread the name. */
+export function operandFor<Uuid extends string | undefined>(name: string, uuid: Uuid): string | Uuid {
+  const isAmbiguous = PLACEHOLDER.test(name) || isUuid(name) || PROSE.split(" ").includes(name);
+  return SHELL_WORD.test(name) ? isAmbiguous && uuid || name : uuid;
 }

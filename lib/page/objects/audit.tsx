@@ -19,6 +19,7 @@ import { List } from "../parts/list.tsx";
 import { Badge, operationTitle } from "../parts/states.tsx";
 import { UserName } from "../parts/user_name.tsx";
 import { dateText, twoLines } from "./common.tsx";
+import { advised } from "../parts/advice.tsx";
 
 const LIMIT = 200;
 const TYPING_MS = 500;
@@ -109,7 +110,7 @@ function resultOf(entry: AuditEntry): JSX.Element {
   if (note === "a dry run") return <Badge tone="off" text="Dry run" />;
   if (note === "completed") return <Badge tone="good" text="done" />;
   const result = note?.startsWith("failed: ") ? "failed" : auditResult(entry);
-  return twoLines(<Badge tone={TONES[result]} text={result} />, note?.replace(/^failed: /, ""));
+  return twoLines(<Badge tone={TONES[result]} text={result} />, advised(note?.replace(/^failed: /, "")));
 }
 
 function showDetails(entry: AuditItem): void {

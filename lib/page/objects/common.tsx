@@ -7,7 +7,6 @@ import { type FormProps, type Plan, showForm, showReport } from "../parts/form_d
 import type { Values } from "../parts/form_field.tsx";
 import type { Offer } from "../parts/list.tsx";
 import { invalid } from "./values.ts";
-import { advised } from "../parts/advice.tsx";
 
 /** An offer that only asks for confirmation. It is for administrators unless `may` says otherwise. */
 export function confirmed<Result>(
@@ -60,7 +59,7 @@ export function reveal(element: HTMLElement | null): void {
 
 /** A cell with a second, fainter line. */
 export function twoLines(first: ComponentChildren, second: ComponentChildren): JSX.Element {
-  return <>{first}{second ? <span class="hint">{advised(second)}</span> : null}</>;
+  return <>{first}{second ? <span class="hint">{second}</span> : null}</>;
 }
 
 /** In the browser's time zone. */

@@ -13,6 +13,7 @@ import { List } from "../parts/list.tsx";
 import { Badge } from "../parts/states.tsx";
 import { confirmed, twoLines, unlessTaken } from "./common.tsx";
 import { NAME } from "./values.ts";
+import { advised } from "../parts/advice.tsx";
 
 const KINDS = { pci: "PCI device", usb: "USB port", mdev: "Mediated device", directory: "Directory" };
 const SOURCES = { pci: "0000:03:00.0", usb: "1-4.2", mdev: "Its UUID", directory: "/srv/media" };
@@ -47,7 +48,7 @@ export function Mappings({ host }: { readonly host: HostRow }): JSX.Element {
         ["State", ({ problem }) =>
           twoLines(
             <Badge tone={problem ? "warn" : "good"} text={problem ? "Unavailable" : "Ready"} />,
-            problem,
+            advised(problem),
           )],
       ]}
       actions={[{

@@ -21,6 +21,7 @@ import { confirmed, twoLines } from "./common.tsx";
 import { ISCSI, lunOffers } from "./luns.tsx";
 import { POOL_KIND_WORDS, PoolHealth, PoolSpace } from "./pool_parts.tsx";
 import { invalid, NAME } from "./values.ts";
+import { advised } from "../parts/advice.tsx";
 
 export const ADD_POOL: Offer = { label: "Add pool", may: "admin", run: () => showDialog(() => <PoolForm />) };
 
@@ -219,7 +220,9 @@ function showVerdicts({ path, hosts }: PoolCheck): void {
     <ul class="steps">
       {hosts.map(({ host, name, verdict, problems, warnings }) => (
         <li key={host}>
-          <p>{twoLines(name, [...problems, ...warnings.map(({ message }) => message)].join("; "))}</p>
+          <p>
+            {twoLines(name, advised([...problems, ...warnings.map(({ message }) => message)].join("; ")))}
+          </p>
           <Badge {...badges[verdict]} />
         </li>
       ))}

@@ -17,6 +17,7 @@ import { showDialog, tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { confirmed, dateText, twoLines } from "./common.tsx";
 import { repeatedWhileBusy } from "./busy_vm.ts";
+import { advised } from "../parts/advice.tsx";
 
 export function Trash(): JSX.Element {
   const { value, error } = useListed("GET /trash", {});
@@ -41,7 +42,7 @@ export function Trash(): JSX.Element {
       id={({ id }) => id}
       empty="The trash is empty."
       columns={[
-        ["Name", ({ name, damage }) => twoLines(name, damage)],
+        ["Name", ({ name, damage }) => twoLines(name, advised(damage))],
         ["Contents", (entry) => twoLines(capitalised(trashKindWords(entry)), contentsOf(entry))],
         ["Size", ({ size }) => amount(size)],
         ["Deleted", ({ deleted }) => <Ago time={deleted} />],

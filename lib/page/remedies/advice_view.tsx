@@ -36,11 +36,14 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
   const controls = { ...CORE_CONTROLS, ...siteMap.remedies };
   return ({ text: given, about, vm }) => {
     const text = given.replace(/^Virtx /, "virtx ");
-    const steps = useMemo(() =>
-      suggestionsIn(text, about ?? subjectOf(text, vm)).flatMap((suggestion) => {
-        const control = controls[suggestion.action];
-        return control ? { control, suggestion: identified({ control, suggestion }) } : [];
-      }), [text, about?.uuid, about?.name, vm]);
+    const steps = useMemo(
+      () =>
+        suggestionsIn(text, about ?? subjectOf(text, vm), namesLikeCommands()).flatMap((suggestion) => {
+          const control = controls[suggestion.action];
+          return control ? { control, suggestion: identified({ control, suggestion }) } : [];
+        }),
+      [text, about?.uuid, about?.name, vm],
+    );
     const parts: ComponentChildren[] = [];
     let end = 0;
     for (const step of steps) {
@@ -58,6 +61,12 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
     }
     return <>{parts}{withFieldLabels(text.slice(end))}</>;
   };
+}
+
+/** Many sentences have a VM's name without quotes. */
+function namesLikeCommands(): readonly string[] {
+  return cluster.vmsByName.filter(({ name }) => /virtx /i.test(name))
+    .flatMap(({ name }) => [name, name.replace(/^Virtx /, "virtx ")]);
 }
 
 function subjectOf(text: string, vm: string | undefined): RemedySubject | undefined {

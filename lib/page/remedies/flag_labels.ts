@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** A message names a flag of the request that it answers. The web UI names the field of that form instead. */
+import { quotedIn } from "../../model/remedies/quoted_text.ts";
 
 /** The beginning of the field's label, and for a flag with several meanings, how to tell the message. */
 type FlagLabel = readonly [flag: string, label: string, message?: RegExp];
@@ -71,7 +72,9 @@ const COMMAND_OR_FLAG = new RegExp(`${HOST_COMMAND.source}|\\bvirtx [^;()]*|${FL
 
 /** A text with the labels of fields in place of flags. */
 export function withFieldLabels(text: string): string {
-  return text.replace(COMMAND_OR_FLAG, (found) => {
+  const isQuoted = quotedIn(text);
+  return text.replace(COMMAND_OR_FLAG, (found, _program, _verb, index) => {
+    if (isQuoted(index, found.length)) return found;
     const flag = found.replace(/^pass /, "");
     const [, label] = FLAG_LABELS.find(([name, , message]) =>
       name === flag && (message?.test(text) ?? true)

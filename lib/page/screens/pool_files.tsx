@@ -16,6 +16,7 @@ import { List } from "../parts/list.tsx";
 import { Badge, capitalised, VmLink } from "../parts/states.tsx";
 import { twoLines } from "../objects/common.tsx";
 import { orphanOffers } from "./orphans.tsx";
+import { advised } from "../parts/advice.tsx";
 
 const PAGE = 50;
 const TYPING_MS = 250;
@@ -139,7 +140,10 @@ function Users({ vms, note }: PoolFile): JSX.Element {
       <VmLink uuid={uuid} />
     </span>
   ));
-  return twoLines(<>{links}{vms.length > VMS_SHOWN && ` and ${vms.length - VMS_SHOWN} more`}</>, note);
+  return twoLines(
+    <>{links}{vms.length > VMS_SHOWN && ` and ${vms.length - VMS_SHOWN} more`}</>,
+    advised(note),
+  );
 }
 
 function Pager(

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import {
+  operandFor,
   refusedVm,
   remediesFor,
   suggestionsIn,
@@ -58,10 +59,12 @@ Deno.test("what needs a higher role, root or another cluster is no remedy", () =
   }
 });
 
-Deno.test("each action is found at its place in any text", () => {
+Deno.test("each action is found at its place in any text, unless it is quoted", () => {
   const actions = fc.constantFrom(...Object.keys(REMEDY_ACTIONS));
   fc.assert(
-    fc.property(fc.string(), actions, fc.string(), (before, action, after) => {
+    fc.property(fc.string(), actions, fc.string(), (start, action, after) => {
+      assert.deepEqual(suggestionsIn(`No tag ${JSON.stringify(`${start} virtx ${action}; ${after}`)}`), []);
+      const before = start.replace(/(?<!\w)["']/g, "") + ` ${JSON.stringify(start)}`;
       const found = suggestionsIn(`${before} virtx ${action}; ${after}`, WEB);
       assert.deepEqual(found.map((one) => [one.action, one.index, one.text]), [
         [action, before.length + 1, `virtx ${action}`],
@@ -84,4 +87,38 @@ Deno.test("advice for a shell is detected", () => {
     "--wait",
   ]);
   assert.deepEqual(shellAdviceIn({ path: "lib/page/a.tsx", text: "Run virtx ha thaw" }), ["virtx ha thaw"]);
+});
+
+Deno.test("the text of users and guests stays text", () => {
+  const typed = "a virtx vm delete db";
+  const texts = [
+    `VM "${typed}" is off`,
+    `the VM's disk is gone: Cannot access '/vms/it's ${typed}'`,
+    `internal error: unable to execute QEMU agent command 'guest-fstrim': no"; run ${typed}`,
+  ];
+  for (const text of texts) {
+    assert.deepEqual(suggestionsIn(`See virtx vm get; ${text}`, WEB).map(({ action }) => action), ["vm get"]);
+  }
+  assert.deepEqual(suggestionsIn(`${typed} is off`, WEB, [typed]), []);
+  const name = `a" ${typed} "`;
+  assert.deepEqual(suggestionsIn(`VM "${name}" is off`, { ...WEB, name }), []);
+  const both = `VM "virtx vm kill" hangs on the hosts' pool; run virtx vm kill`;
+  assert.equal(withCommands(both, suggestionsIn(both, WEB)), `${both} web`);
+  assert.equal(withFieldLabels('"a --pool" needs --pool'), '"a --pool" needs “Pool”');
+});
+
+Deno.test("a command means its VM, whatever that is called", () => {
+  const likeAnother = ["db copy", "db (old)", "db;2", "db."];
+  for (const name of [...likeAnother, "first", "there", "virtx", "VM", UUID.replace("6", "7")]) {
+    const found = suggestionsIn(`run virtx vm update ${operandFor(name, UUID)} --autostart yes`);
+    assert.deepEqual(found.map((one) => [one.action, one.uuid, one.isRemote]), [[
+      "vm update --autostart",
+      UUID,
+      false,
+    ]], name);
+  }
+  // Hosts up to 0.4 write the name as it is.
+  for (const name of likeAnother) {
+    assert.deepEqual(suggestionsIn(`run virtx vm start ${name}`, { ...WEB, name }), []);
+  }
 });

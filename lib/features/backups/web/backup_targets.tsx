@@ -21,6 +21,7 @@ import { retentionChange, retentionEffect, retentionFields, retentionValues } fr
 import { changed, invalid, NAME } from "../../../page/objects/values.ts";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
 import { useAbsence } from "../../../page/live/absences.ts";
+import { advised } from "../../../page/parts/advice.tsx";
 
 /** Each listing runs restic against the remote repository. */
 const OFFSITE_MS = 3_600_000;
@@ -48,7 +49,7 @@ export function BackupTargets(): JSX.Element {
           ["Keeps", (target) => target.appendonly ? "Append-only" : capitalised(keepText(target))],
           ["Last check", ({ checked, problem }) =>
             problem
-              ? twoLines(<Badge tone="bad" text="Failed" />, problem)
+              ? twoLines(<Badge tone="bad" text="Failed" />, advised(problem))
               : checked
               ? <Ago time={checked} />
               : "Never"],

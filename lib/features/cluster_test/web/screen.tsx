@@ -67,7 +67,7 @@ function LatestTest(): JSX.Element {
         ["Host", ({ host }) => host || "All"],
         ["Result", ({ result }) => <Badge tone={TONES[result]} text={result} />],
         ["Time", ({ ms }) => ms > 0 && `${(ms / 1_000).toFixed(1)} s`],
-        ["Detail", ({ detail, remedy }) => twoLines(advised(detail), remedy)],
+        ["Detail", ({ detail, remedy }) => twoLines(advised(detail), advised(remedy))],
       ]}
       actions={[test?.state === "running" ? cancel : RUN_TEST]}
     >

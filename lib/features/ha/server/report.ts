@@ -14,6 +14,7 @@ import type { State } from "../model/decide/types.ts";
 import type { ObservedState } from "./observe/observer.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 import { byName } from "../../../std/by_name.ts";
+import { operandFor } from "../../../model/remedies/suggestions.ts";
 
 /** The states of VMs that need an administrator. */
 const ALARMING: readonly string[] = ["blocked", "unprotected"];
@@ -89,7 +90,10 @@ export class Report {
       };
       const told = state.vms.get(uuid);
       if (flaw !== undefined) {
-        const shown = unprotected(flaw, `it is not restarted until virtx ha enable ${name}`);
+        const shown = unprotected(
+          flaw,
+          `it is not restarted until virtx ha enable ${operandFor(name, uuid)}`,
+        );
         yield { ...shown, host: shownOn ?? this.#o.self, desired: "stopped", policy: DEFAULT_OWNER_POLICY };
       }
       if (record === undefined || told === undefined) continue;
@@ -97,7 +101,7 @@ export class Report {
       const failed = told.state === "waiting" || told.state === "blocked" ? failure(uuid) : undefined;
       const isStopping = told.state === "unprotected" && desired === "stopped";
       const next = isStopping
-        ? { what: `it stays off once it stops; undo that with virtx ha enable ${name}` }
+        ? { what: `it stays off once it stops; undo that with virtx ha enable ${operandFor(name, uuid)}` }
         : told.next;
       const damage = desired === "running" ? unreadable.get(uuid) : undefined;
       const outdated = told.state === "running" ? tooOld(this.#o, record.host) : undefined;

@@ -18,7 +18,7 @@ import { onHosts } from "../../../page/objects/on_hosts.ts";
 import { parsed } from "../../../page/objects/values.ts";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
 import { DurationField } from "../../../page/widgets/units.tsx";
-import { Advice } from "../../../page/parts/advice.tsx";
+import { Advice, advised } from "../../../page/parts/advice.tsx";
 
 /** All other states are faults. */
 const TONES: Readonly<Record<string, Tone>> = {
@@ -97,14 +97,14 @@ export function HighAvailability(): JSX.Element {
           ["Restarts on", ({ policy }) =>
             twoLines(policy.class === "home" ? "Its own host" : "Any host", `Priority ${policy.priority}`)],
           ["Last restart", ({ restarted: last }) =>
-            last ? twoLines(<Ago time={last.at} />, last.why) : "Never"],
+            last ? twoLines(<Ago time={last.at} />, advised(last.why)) : "Never"],
         ]}
         actions={freeze ? [{ ...FREEZE, label: "Change freeze" }, THAW] : [FREEZE]}
       >
         {freeze && (
           <Note tone="warn">
             Frozen until {dateText(freeze.until)} by {displayName(freeze.by)}
-            {freeze.reason && `: ${freeze.reason}`}
+            {freeze.reason && <span>: {freeze.reason}</span>}
           </Note>
         )}
         {value?.noleases && !objection && (

@@ -17,6 +17,7 @@ import { Facts } from "../../../page/parts/facts.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge, capitalised, VmLink } from "../../../page/parts/states.tsx";
 import { addressesOf, diskType, linkText, OUTDATED_ADVICE, runningVersion } from "../model/texts.ts";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const REFRESH_MS = 30_000;
 
@@ -146,8 +147,8 @@ function Devices({ host, facts }: Props & { readonly facts: HostFacts | undefine
   const state = (device: HostDevice): JSX.Element => {
     const { problem, provides } = device;
     const mapping = mappingOf(device);
-    if (problem) return twoLines("Not possible", capitalised(problem));
-    if (mapping) return twoLines(`Mapped as ${mapping.name}`, capitalised(mapping.problem ?? ""));
+    if (problem) return twoLines("Not possible", advised(capitalised(problem)));
+    if (mapping) return twoLines(`Mapped as ${mapping.name}`, advised(capitalised(mapping.problem ?? "")));
     if (provides.length > 0) return twoLines(<Badge tone="warn" text="Used by the host" />, listed(provides));
     return <Badge tone="good" text="Possible" />;
   };

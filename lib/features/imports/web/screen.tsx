@@ -14,6 +14,7 @@ import { waitingText } from "../client/plans.ts";
 import { LOG_IN, loggingOut } from "./logins.ts";
 import { showSourceForm, VmSelection } from "./wizard.tsx";
 import { form, screen } from "../../../page/remedies/kinds.ts";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const RUNNING_REFRESH_MS = 3_000;
 
@@ -75,7 +76,7 @@ function Imports(): JSX.Element {
             ({ step, detail }) =>
               twoLines(
                 <Badge tone={step === "imported" ? "good" : "warn"} text={capitalised(step)} />,
-                capitalised(detail),
+                advised(capitalised(detail)),
               ),
           ],
           ["Changed", ({ changed }) => dateText(changed)],

@@ -17,6 +17,7 @@ import { awaitSsh } from "./await_ssh.ts";
 import { LaunchImages } from "./images.ts";
 import { showWait } from "./progress.ts";
 import { checkHost } from "./host_check.ts";
+import { operandFor } from "../../../model/remedies/suggestions.ts";
 
 interface LaunchRequest {
   readonly options: VmCreateOptions;
@@ -181,7 +182,7 @@ export class Launcher {
     } catch (cause) {
       if (!(cause instanceof VirtxError)) throw cause;
       const message = `${name} was started, but the wait for SSH ended: ${cause.message}. ` +
-        `See its boot log: virtx vm console ${name} --log`;
+        `See its boot log: virtx vm console ${operandFor(name, vm)} --log`;
       control.leftUndone(new VirtxError(cause.code, message, { cause }));
     }
   }

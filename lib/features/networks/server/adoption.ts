@@ -13,6 +13,7 @@ import type { Network } from "../schema/networks.ts";
 import type { Administration } from "./administration.ts";
 import type { NetworkObjects } from "./options.ts";
 import { onHost } from "./plan.ts";
+import { operandFor } from "../../../model/remedies/suggestions.ts";
 
 /** Each lost race for a name has created a network, and a VM has few bridges. */
 const ATTEMPTS = 10;
@@ -52,7 +53,7 @@ export class Adoption {
   async check(): Promise<CheckedAdoption> {
     const { vms, vm, networks } = this.o;
     const { def } = await vms.get(vm);
-    const plain = plainNics(def);
+    const plain = plainNics(vm, def);
     const choices = this.#choose(plain, [...(await networks.all()).values()]);
     const choiceOf = (net: Net): Choice | undefined => choices.find(({ bridge }) => bridge === net.name);
     const nets = def.nets.map((net) => {
@@ -126,13 +127,15 @@ function refusal({ name }: Vmdef, why: string): VirtxError {
 }
 
 /** @throws VirtxError conflict if a NIC would be left unfiltered */
-function plainNics(def: Vmdef): readonly Net[] {
+function plainNics(uuid: string, def: Vmdef): readonly Net[] {
   const plain = def.nets.filter((net) => !networkOf(net));
   for (const { mac, nettype, vlan = def.vlanid, trunk = [] } of plain) {
     const why = nettype !== NetType.bridge
       ? "is not on a bridge"
       : (vlan || trunk.length > 0) && "has VLAN tags";
-    const remedy = `create a network for it, and run virtx vm update ${def.name} --net NETWORK,mac=${mac}`;
+    const remedy = `create a network for it, and run virtx vm update ${
+      operandFor(def.name, uuid)
+    } --net NETWORK,mac=${mac}`;
     if (why) throw refusal(def, `NIC ${mac} ${why}; ${remedy}`);
   }
   return plain;

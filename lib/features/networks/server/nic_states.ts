@@ -10,6 +10,7 @@ import type { CountedRule, NicState, VmFirewall } from "../schema/reports.ts";
 import { originsOf, type TaggedGroup } from "./membership.ts";
 import type { Enforced, Plan, Port } from "./plan.ts";
 import { counterOf, dropCounterOf, policyOf } from "./policy.ts";
+import { operandFor } from "../../../model/remedies/suggestions.ts";
 
 export interface LocalVm {
   readonly uuid: string;
@@ -55,7 +56,7 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
     if (!network) {
       const unapplied = [...new Set([...wanted.keys(), ...next?.firewall ?? []])];
       const move = net.nettype === NetType.bridge && !net.vlan && !net.trunk?.length
-        ? `run virtx network adopt ${vm.name}`
+        ? `run virtx network adopt ${operandFor(vm.name, vm.uuid)}`
         : "move it to a managed network";
       const why = `is on ${net.name}, where firewall group ${unapplied.join(", ")} cannot filter it`;
       return described(
@@ -83,7 +84,9 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
     const sibling = firewall.length === 0 &&
       nets.find((one) => one.name === net.name && one.firewall?.length);
     const remedy = sibling &&
-      `run virtx vm update ${vm.name} --net mac=${mac},firewall=${sibling.firewall?.join("+")}`;
+      `run virtx vm update ${operandFor(vm.name, vm.uuid)} --net mac=${mac},firewall=${
+        sibling.firewall?.join("+")
+      }`;
     return described(
       "open",
       remedy ? `is open, although its other NIC on ${network} is filtered; ${remedy}` : "",

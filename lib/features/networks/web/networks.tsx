@@ -18,6 +18,7 @@ import { ask } from "../../../page/live/api.ts";
 import { Field, type FieldProps } from "../../../page/parts/forms.tsx";
 import { hostChoices } from "../../../page/parts/host_choices.ts";
 import { ChipsField } from "../../../page/widgets/chips.tsx";
+import { advised } from "../../../page/parts/advice.tsx";
 
 const DRIVERS = { overlay: "Overlay", vlan: "VLAN", bridge: "Existing bridge" };
 
@@ -102,7 +103,7 @@ function showFindings(name: string, { hosts, findings }: NetworkCheck): void {
     <ul class="steps">
       {findings.map(({ from, to, message }, at) => (
         <li key={at}>
-          <p>{twoLines(to ? `${from} to ${to}` : from, capitalised(message))}</p>
+          <p>{twoLines(to ? `${from} to ${to}` : from, advised(capitalised(message)))}</p>
           <Badge tone="bad" text="Failed" />
         </li>
       ))}

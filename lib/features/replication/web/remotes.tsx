@@ -17,6 +17,7 @@ import { SizeField } from "../../../page/widgets/units.tsx";
 import { selectionText } from "../client/replicas.ts";
 import { formatBitrate, parseBitrate } from "../model/bitrate.ts";
 import { promoteAll, switchAllOver } from "./whole_site.ts";
+import { advised } from "../../../page/parts/advice.tsx";
 
 interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota" | "bitrate"> {
   readonly peer?: { readonly address: string };
@@ -66,7 +67,7 @@ export function Remotes(): JSX.Element {
         ["State", ({ state, error, downuntil }) =>
           twoLines(
             <Badge tone={state === "online" ? "good" : state === "invited" ? "off" : "bad"} text={state} />,
-            downuntil ? `Confirmed down until ${dateText(downuntil)}` : error,
+            downuntil ? `Confirmed down until ${dateText(downuntil)}` : advised(error),
           )],
         ["Sends", ({ sending, selections, bitrate }) =>
           twoLines(

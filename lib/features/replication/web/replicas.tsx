@@ -36,7 +36,7 @@ export function Replicas(): JSX.Element {
           sourcestate === "stopped" ? twoLines(name, "Stopped at its source") : name],
         ["Direction", (replica) =>
           twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
-        ["State", (replica) => twoLines(<State replica={replica} />, noteOf(replica))],
+        ["State", (replica) => twoLines(<State replica={replica} />, advised(noteOf(replica)))],
         ["Data as of", ({ synced }) =>
           synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium"))],
         ["Verified", ({ verified }) =>

@@ -5,6 +5,7 @@ import { PROOF_TEXTS } from "./hosts.ts";
 import { backOffMs } from "./timers.ts";
 import { type Decision, type Orphan, rewrite, since, type Turn, waitForThaw, waitUntil } from "./turn.ts";
 import type { Placer, VmView } from "./types.ts";
+import { operandFor } from "../../../../model/remedies/suggestions.ts";
 
 /** No host waits for more turns than these, so that a large cluster is as quick as a small one. */
 const TURNS_MAX = 4;
@@ -27,7 +28,11 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
   // The VM may be what kills its hosts. Then it must not get further ones.
   if (record.lostHosts.length >= LOSSES_MAX) {
     const why = `its host failed ${LOSSES_MAX} times in a row shortly after the VM started`;
-    return { state: "blocked", why, next: { what: `it stays off until virtx vm start ${vm.name}` } };
+    return {
+      state: "blocked",
+      why,
+      next: { what: `it stays off until virtx vm start ${operandFor(vm.name, vm.uuid)}` },
+    };
   }
   const isConfined = new Set(record.lostHosts).size >= record.policy.maxHostLosses;
   const among = hosts.takers.filter((host) => !isConfined || record.lostHosts.includes(host));
@@ -90,7 +95,7 @@ function waitForHome(
 
 function blocked(
   { hosts }: Turn,
-  { name }: VmView,
+  { name, uuid }: VmView,
   { lostHosts }: HaRecord,
   reasons: ReadonlyMap<string, string>,
   isConfined: boolean,
@@ -101,7 +106,7 @@ function blocked(
     return {
       state: "blocked",
       why,
-      next: { what: `it waits for one of them, or for virtx vm start ${name}` },
+      next: { what: `it waits for one of them, or for virtx vm start ${operandFor(name, uuid)}` },
     };
   }
   const all = [...new Map([...reasons, ...hosts.refusals()])].map(([host, why]) =>

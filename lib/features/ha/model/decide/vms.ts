@@ -4,6 +4,7 @@ import { CONFIRM_MS } from "./hosts.ts";
 import { backOffMs } from "./timers.ts";
 import { type Decision, type Due, type Orphan, rewrite, since, type Turn, waitUntil } from "./turn.ts";
 import type { VmView } from "./types.ts";
+import { operandFor } from "../../../../model/remedies/suggestions.ts";
 
 /** How often a host tries to start a VM before it leaves it to the others. */
 const ATTEMPTS = 3;
@@ -145,12 +146,16 @@ function withoutGuest(turn: Turn, vm: VmView): Decision | Due {
 }
 
 /** What the record says of a VM about which this host does nothing. */
-function describe({ hosts }: Turn, { record, name }: VmView): Decision {
+function describe({ hosts }: Turn, { record, name, uuid }: VmView): Decision {
   const host = `host ${hosts.name(record.host)}`;
   if (record.desired === "stopped") return STOPPED;
   if (record.phase === "failed") {
     const why = `its guest has crashed again after ${record.crashes} restarts`;
-    return { state: "blocked", why, next: { what: `it stays off until virtx vm start ${name}` } };
+    return {
+      state: "blocked",
+      why,
+      next: { what: `it stays off until virtx vm start ${operandFor(name, uuid)}` },
+    };
   }
   if (record.phase === "released") return { state: "waiting", why: `${host} has released it` };
   if (!hosts.isLive(record.host)) {

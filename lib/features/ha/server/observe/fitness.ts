@@ -16,6 +16,7 @@ import { isSharedDisk } from "../../../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
 import { readStreams } from "../../../../domain_xml/copies/streams.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
+import { operandFor } from "../../../../model/remedies/suggestions.ts";
 
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
@@ -51,7 +52,7 @@ export async function unfitness(
   }
   const variables = localVariables(xml);
   if (variables !== undefined) {
-    const command = `virtx vm modernize ${vmName(parts, uuid)}`;
+    const command = `virtx vm modernize ${operandFor(vmName(parts, uuid), uuid)}`;
     reasons.push(`its UEFI variables are on ${here} only (stop it, and move them with ${command})`);
   }
   if (hasPinnedTpm(xml)) reasons.push(`the state of its TPM is on ${here} only (pass --class home)`);
