@@ -17,6 +17,7 @@ import { cluster } from "../live/store.ts";
 import { lacksFields } from "./requests.ts";
 import { secureBootConsent } from "../../model/definition/firmware.ts";
 import { withKeptDisks } from "../../model/definition/kept_disks.ts";
+import { anyHost } from "../parts/host_choices.ts";
 
 const HA_MS = 30_000;
 
@@ -106,10 +107,6 @@ export async function advise(
   if (verdict.fits) return { ranking, verdict, vmdef };
   const free = await withFreeNumbers(vmdef, [], async (def) => (await check(def)).obstacles);
   return { ranking, verdict: await check(free), vmdef: free };
-}
-
-export function anyHost(): string | undefined {
-  return cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid;
 }
 
 /** Creates a VM. @param describe builds the request, and tells what it leaves out */

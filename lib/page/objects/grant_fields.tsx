@@ -2,11 +2,11 @@
 /** The fields in which an administrator grants networks and firewall groups. */
 import type { JSX } from "preact";
 import { grantOf } from "../../model/access/network_grant.ts";
-import { anyHost } from "../actions/definitions.ts";
 import { useJson } from "../live/answers.ts";
 import type { FieldProps } from "../parts/forms.tsx";
 import { useNetworks } from "../parts/network_choices.ts";
 import { ChipsField } from "../widgets/chips.tsx";
+import { anyHost } from "../parts/host_choices.ts";
 
 export function NetworksField(props: FieldProps): JSX.Element {
   const grants = useNetworks(anyHost())?.map(grantOf) ?? [];

@@ -7,3 +7,7 @@ export function hostChoices(none?: string): Choices {
   const hosts = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid));
   return [...none ? [["", none] as const] : [], ...hosts.map(({ uuid, name }) => [uuid, name] as const)];
 }
+
+export function anyHost(): string | undefined {
+  return cluster.hostsByName.find(({ uuid }) => cluster.answers(uuid))?.uuid;
+}

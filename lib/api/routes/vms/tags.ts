@@ -5,14 +5,24 @@ import { CUSTOM_FIELDS_MAX } from "../../../model/limits.ts";
 import type { Vmdef, VmUpdateOptions } from "../../../model/vm.ts";
 import { isSameData } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
-import type { ChangeOutcome } from "../../../vm/interfaces/use_cases.ts";
+import type { ChangeOutcome, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag } from "../../../vm/local/definition_tag.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
-import type { RouteContext } from "../../route_context.ts";
+import type { Inventory, VmEntry } from "../../../cluster/inventory/inventory.ts";
+import type { Endpoints } from "../../pipeline/endpoints.ts";
+import type { Tracking } from "../../pipeline/tracking.ts";
 import { CustomField } from "../../schema/vms.ts";
 import { respondChanged } from "./vms.ts";
+
+interface TagServices {
+  readonly endpoints: Endpoints;
+  readonly tracking: Tracking;
+  readonly vms: VmUseCases;
+  readonly inventory: Inventory;
+  readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
+}
 
 /** How often the definition is read again because an update got in between. */
 const RETRIES = 3;
@@ -42,7 +52,7 @@ function updateFor(def: Vmdef, { set = [], remove = [] }: TagChange): VmUpdateOp
 }
 
 /** Changes tags without the rest of the definition, so that one request fits every VM of a batch. */
-export function addTagOperation({ endpoints, tracking, vms, inventory, definitionOf }: RouteContext): void {
+export function addTagOperation({ endpoints, tracking, vms, inventory, definitionOf }: TagServices): void {
   const turns = new KeyedMutex();
   const retag = async (
     uuid: string,

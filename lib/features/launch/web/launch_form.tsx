@@ -2,7 +2,7 @@
 import { definitionFromFlags } from "../../../cli/definition/flags.ts";
 import type { LaunchChoices, LaunchOptions } from "../../../model/api.gen.ts";
 import type { Vmdef } from "../../../model/vm.ts";
-import { advise, anyHost } from "../../../page/actions/definitions.ts";
+import { advise } from "../../../page/actions/definitions.ts";
 import { ask } from "../../../page/live/api.ts";
 import { type Call, call } from "../../../page/live/calls.ts";
 import { go, place } from "../../../page/live/location.ts";
@@ -19,6 +19,7 @@ import { SizeField } from "../../../page/widgets/units.tsx";
 import { grantOf, parseGrant } from "../../../model/access/network_grant.ts";
 import { segmentTitle } from "../../../page/parts/network_choices.ts";
 import { networkOf } from "../../../model/network.ts";
+import { anyHost } from "../../../page/parts/host_choices.ts";
 
 /** No image can have this name. */
 const OTHER_RELEASE = "*";
