@@ -84,8 +84,11 @@ export function scopeFields(
       hint: "The hosts open its backups with libguestfs, as root.",
     },
   ] as const;
+  const hasSelection = values.custom || values.vms || values.host;
+  // A private viewer sees what it is granted.
+  const seen = hasSelection ? grants.filter(({ key }) => key !== "file-restore") : [];
   if (role === "admin") return [];
-  if (role === "viewer") return [host, hidden, ...isPrivate ? selection : []];
+  if (role === "viewer") return [host, hidden, ...isPrivate ? [...selection, ...seen] : []];
   return [
     host,
     ...selection,
@@ -94,7 +97,7 @@ export function scopeFields(
     { key: "max-memory", label: "Memory quota", ...quota, widget: SizeField },
     { key: "max-disk", label: "Disk quota", ...quota, widget: SizeField },
     hidden,
-    ...values.custom || values.vms || values.host ? grants : [],
+    ...hasSelection ? grants : [],
   ];
 }
 

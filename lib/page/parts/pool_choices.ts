@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { amount } from "../../cli/output/human.ts";
 import { useJson } from "../live/answers.ts";
+import { cluster } from "../live/store.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
 
 export type Choices = readonly (readonly [value: string, text: string])[];
 
@@ -8,7 +10,10 @@ export type Choices = readonly (readonly [value: string, text: string])[];
 export function usePoolChoices(host: string | undefined, use: "backup" | "copy" | "empty"): Choices {
   const { items = [], network = [], lvm = [] } =
     useJson("GET /storage", host ? { query: { host } } : undefined).value ?? {};
-  return [...items, ...use === "backup" ? [] : [...network, ...lvm]].map((
+  const mustBeShared = use === "backup" && cluster.hosts.size > 1 &&
+    cluster.link.user?.scope?.limits?.disk !== undefined;
+  const files = items.filter(({ kind, path }) => !mustBeShared || kind !== "local" || path === SHARED_ROOT);
+  return [...files, ...use === "backup" ? [] : [...network, ...lvm]].map((
     { path, free },
   ) => [path, free === undefined ? path : `${path} (${amount(free)} free)`]);
 }

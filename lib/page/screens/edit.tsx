@@ -263,7 +263,7 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
                   )}
                 {remover(mac)}
               </div>
-              {!isFixed && <NicFields nic={nic} set={set} tags={tags} />}
+              {!isFixed && <NicFields nic={nic} saved={nicOf(net, def.vlanid)} set={set} tags={tags} />}
             </div>
           );
         })}

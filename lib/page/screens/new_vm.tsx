@@ -36,6 +36,8 @@ import {
   flagsOf,
   FROM_CD,
   isDecided,
+  mayConnect,
+  mayUsePreset,
   presetFlagsOf,
   takesStaticAddress,
   templateFlagsOf,
@@ -83,7 +85,10 @@ function NewVmForm(
   useLayoutEffect(() => document.querySelector<HTMLElement>("main input")?.focus(), []);
   const hosts = cluster.hostsByName.filter(({ uuid }) => cluster.answers(uuid));
   const networks = useNetworks(typed.host || hosts[0]?.uuid);
-  const presets = useJson("GET /defaults", like ? undefined : {}).value?.presets ?? [];
+  const presets =
+    useJson("GET /defaults", like ? undefined : {}).value?.presets.filter((preset) =>
+      mayUsePreset(preset, networks ?? [])
+    ) ?? [];
   // A template takes no preset.
   const isTemplate = images.some(({ name, vmdef }) =>
     vmdef && name === (typed.system ?? parameter("source"))
@@ -168,7 +173,8 @@ function NewVmForm(
     return fits ? name : `${name} (${obstacles[0]?.message})`;
   };
   const nets = new Map(
-    [...networks ?? [], ...like?.nets ?? []].map((net) => [networkWord(net), networkTitle(net)]),
+    [...networks ?? [], ...like?.nets ?? []].filter((net) => mayConnect(networkWord(net), networks ?? []))
+      .map((net) => [networkWord(net), networkTitle(net)]),
   );
   if (values.net !== "" && !nets.has(values.net)) nets.set(values.net, values.net); // of another host
   const deviceHost = values.host || hosts[0]?.uuid;
@@ -292,11 +298,22 @@ function NewVmForm(
             </div>
             {!like && (
               <div class="across">
-                <SecretField
-                  label="Password or secret"
-                  vmName={values.name}
-                  {...field("secret", "--cloud-init-secret")}
-                />
+                {cluster.link.user?.scope
+                  ? (
+                    <Field
+                      label="Password"
+                      type="password"
+                      autocomplete="new-password"
+                      {...field("password", "--password-file")}
+                    />
+                  )
+                  : (
+                    <SecretField
+                      label="Password or secret"
+                      vmName={values.name}
+                      {...field("secret", "--cloud-init-secret")}
+                    />
+                  )}
               </div>
             )}
             <div class="across">

@@ -210,6 +210,7 @@ export class Backups implements BackupUseCases {
       await onStorage(`Cannot ${what}`, async () => {
         const paths = this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
         const place = await store.plan(uuid, pool, clock());
+        if (quota !== undefined) await this.#requireMeasurable(pool);
         // Only QEMU can tell how much of a guest's disks it would copy.
         if (!original) return;
         const sizeMiB = sizeOf(await original.contents(paths));
@@ -497,6 +498,7 @@ export class Backups implements BackupUseCases {
     const earlier = await store.history(uuid, request.pool);
     const previous = await earlier.at(-1)?.read();
     const place = await store.plan(uuid, request.pool, clock(), earlier);
+    if (request.quota !== undefined) await this.#requireMeasurable(place.pool);
     const stages = original ? [] : paths.map((path) => store.poolOf(path));
     const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
     const ids = new Map(defined.map(({ path, id }) => [path, id]));
@@ -533,6 +535,16 @@ export class Backups implements BackupUseCases {
       charge: diskBudget(request.quota),
       dataMiB: (disk) => this.#dataMiB(live, disk),
     };
+  }
+
+  /** Any host checks quotas, so all must see the backups that count. */
+  async #requireMeasurable(pool: string): Promise<void> {
+    const isElsewhere = [...this.#o.inventory.hosts()].length > 1;
+    if (!(await this.#o.store.outOfSight([{ pool, isElsewhere }])).includes(pool)) return;
+    throw new VirtxError(
+      "limit_exceeded",
+      `backups under a disk quota need a shared pool, and ${pool} is local`,
+    );
   }
 
   /** The disks that a backup copies. Every kind of backup, and its dry run, gets them from here. */
