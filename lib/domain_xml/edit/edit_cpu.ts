@@ -108,7 +108,7 @@ export function editMemory({ domain, devices, from, to }: Edit): void {
     if (devices.child("memory")) {
       throw refusal(to, "memory.total", "cannot be changed: the VM has memory modules");
     }
-    if (to.memory.total > (to.memory.max ?? Infinity)) {
+    if (to.memory.max !== undefined && to.memory.total > to.memory.max) {
       throw refusal(to, "memory.total", `must be at most ${formatSize(to.memory.max)}, the VM's <maxMemory>`);
     }
     const current = domain.child("currentMemory");

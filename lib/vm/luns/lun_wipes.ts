@@ -250,10 +250,10 @@ export class LunWipes implements Disposable {
         await wipeDevice(device, { bytes, mode, rate: limit, signal, beforeStep });
       } catch (error) {
         const others = luns.slice(at + 1).map((next) => `, and LUN "${next.path}" is not wiped`).join("");
-        const [done, all] = [here, bytes].map((count) => Math.floor(count / MIB));
+        const part = `${floorSize(here / MIB)} of ${ceilSize(bytes / MIB)}`;
         throw VirtxError.wrap(
           error,
-          `Only ${floorSize(done)} of ${ceilSize(all)} of LUN "${path}" are wiped${others}`,
+          `Only ${part} of LUN "${path}" are wiped${others}`,
         );
       }
       await fault?.("wipe.wiped");

@@ -86,10 +86,9 @@ export class ArrivingDisks {
     }
     for (const [pool, mib] of needed) {
       if (mib <= await room.spareMiB(pool)) continue;
+      const free = await room.freeMiB(pool) ?? 0;
       found.push(
-        `its disks in pool ${pool} need ${ceilSize(mib)}, and only ${
-          floorSize(await room.freeMiB(pool))
-        } are free`,
+        `its disks in pool ${pool} need ${ceilSize(mib)}, and only ${floorSize(free)} are free`,
       );
     }
     return found;
