@@ -145,8 +145,8 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
         return line.locator(".remedy");
       };
       const withheld: string[] = [];
-      // These two need a lease and a reboot.
-      for (const { id } of items.filter(({ id }) => !/lease break|--cancel/.test(id))) {
+      // These need a lease, a reboot and a remote.
+      for (const { id } of items.filter(({ id }) => !/lease break|--cancel|--exclude/.test(id))) {
         const remedy = await control(id);
         if (await remedy.count() === 0) withheld.push(id);
         else if (await remedy.getAttribute("href") === null) {
