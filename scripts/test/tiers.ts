@@ -16,6 +16,7 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/cluster_test/single_host",
   "features/ha/ha",
   "features/history/history",
+  "features/host_facts/facts",
   "features/imports/live_import",
   "features/launch/crash",
   "features/networks/networks",

@@ -71,7 +71,10 @@ Deno.test("what is no whole disk is refused with its cause, and leaves nothing",
     await sh(shared, `(${line}) > ${file}`);
     await assert.rejects(images.add(from(file)), why, file);
   }
-  await assert.rejects(images.add(from("q", "0".repeat(64))), /the file is corrupt, or the checksum is wrong/);
+  await assert.rejects(
+    images.add(from("q", "0".repeat(64))),
+    /the file is corrupt, or the checksum is wrong/,
+  );
   const stop = new AbortController();
   const cancelled = images.add(from("bomb.raw.zst"), { signal: stop.signal, progress: () => stop.abort() });
   await assert.rejects(cancelled, { code: "cancelled" });
