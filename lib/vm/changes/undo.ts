@@ -144,11 +144,25 @@ async function requireEarlier(
     if (file?.state === "foreign") throw lost(earlier);
     const mark = await storage.disks.mark(earlier);
     const volumes = supports(earlier, "destroy") ? info?.replaced?.volumes : undefined;
-    if (volumes && (mark === undefined || mark.inode !== volumes[earlier])) {
-      throw new VirtxError("conflict", `the volume that the VM had at "${earlier}" has been deleted`);
-    }
+    if (volumes) requireSameVolume(earlier, volumes[earlier], mark?.inode);
     if (mark === undefined) throw lost(earlier);
   }
+}
+
+/** Compares the identity that a restore has recorded with that of the volume which has the path now. */
+export function requireSameVolume(
+  path: string,
+  recorded: string | undefined,
+  found: string | undefined,
+): void {
+  if (found !== undefined && found === recorded) return;
+  throw new VirtxError(
+    "conflict",
+    found !== undefined && recorded === undefined
+      ? `volume "${path}" was unavailable during the restore, so it may be a different one now; ` +
+        "check it, and attach it to the VM yourself"
+      : `the volume that the VM had at "${path}" has been deleted`,
+  );
 }
 
 function lost(path: string): VirtxError {
