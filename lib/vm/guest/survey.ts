@@ -74,7 +74,8 @@ export class GuestSurvey<Answer> {
     try {
       if (this.#entries.get(vm) !== entry || this.#o.canAnswer?.(vm) === false) return;
       entry.dueAt = Infinity; // unless it is expedited meanwhile
-      const answer = await ask(vm);
+      // V8 would keep a guest's whole XML for each substring of it in the answer.
+      const answer = structuredClone(await ask(vm));
       const staleAt = clock() + freshMs(answer, vm);
       entry.dueAt = Math.min(entry.dueAt, staleAt);
       entry.latest = { answer, expiresAt: staleAt + graceMs };

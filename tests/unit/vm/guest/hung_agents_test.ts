@@ -66,3 +66,11 @@ Deno.test("an answer outlasts a refusal, but not for long", async () => {
   }
   assert.deepEqual(answers, ["full", "full", undefined]);
 });
+
+Deno.test("a survey keeps a copy of an answer, which holds on to no XML", async () => {
+  const paths = new Map([["vda", "/vms/ds/web/disk0.qcow2"]]);
+  const survey = new GuestSurvey({ ...TIMING, ask: () => Promise.resolve({ paths }), clock: () => 0 });
+  await survey.refresh(["web"]);
+  assert.deepEqual(survey.answerOf("web"), { paths });
+  assert.notEqual(survey.answerOf("web")?.paths, paths);
+});
