@@ -87,15 +87,20 @@ export class Forwarder {
     using active = this.#targets.whileActive(peer, what, { isChange: !exchange.readsOnly });
     const { signal } = active;
     try {
-      return await client.exchange(peer, {
-        method: exchange.request.method,
-        path: path + search,
-        headers: forwardedHeaders(exchange, operation),
-        body: bytes.byteLength > 0 ? bytes : none,
-        timeoutMs: this.#o.timeoutsMs[timeoutClass],
-        signal: exchange.readsOnly ? AbortSignal.any([signal, exchange.request.signal]) : signal,
-        what: `Cannot ${what}: ${described(peer)}`,
-      }, (response) => readForwardedAnswer(response, peer, this.#budget));
+      return await client.exchange(
+        peer,
+        {
+          method: exchange.request.method,
+          path: path + search,
+          headers: forwardedHeaders(exchange, operation),
+          body: bytes.byteLength > 0 ? bytes : none,
+          timeoutMs: this.#o.timeoutsMs[timeoutClass],
+          signal: exchange.readsOnly ? AbortSignal.any([signal, exchange.request.signal]) : signal,
+          what: `Cannot ${what}: ${described(peer)}`,
+        },
+        async (response) =>
+          withUpgradeAdvice(await readForwardedAnswer(response, peer, this.#budget), peer, what),
+      );
     } catch (error) {
       // The operation may have begun there. Its id is how the client can find out.
       exchange.tracked = operation;
@@ -178,6 +183,15 @@ export class Forwarder {
 function requireVisible({ principal }: Pick<Exchange, "principal">, host: string): void {
   if (maySee(principal, host)) return;
   throw new VirtxError("denied", `This is not allowed: your token is not for host ${host}`);
+}
+
+/** This host knows the path, so the other one is older. The code stays, since clients fall back on it. */
+function withUpgradeAdvice(answer: ForwardedAnswer, { name }: Peer, what: string): ForwardedAnswer {
+  if (answer.status !== 404) return answer;
+  const problem = Object(parseIfJson(new TextDecoder().decode(answer.bytes)));
+  if (problem.code !== "no_such_path") return answer;
+  const detail = `Cannot ${what}: host "${name}" needs an upgrade for that`;
+  return { ...answer, bytes: new TextEncoder().encode(JSON.stringify({ ...problem, detail })) };
 }
 
 function refusesIds({ status, bytes }: ForwardedAnswer): boolean {

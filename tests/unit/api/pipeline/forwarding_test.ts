@@ -624,6 +624,22 @@ Deno.test("a client that goes away ends a read that was passed on, but not a cha
   assert.deepEqual([gone?.level, /client disconnected/.test(String(gone?.fields["error"]))], ["info", true]);
 });
 
+Deno.test("a host that lacks a route is said to need an upgrade", async () => {
+  await using cluster = await ApiCluster.start(2);
+  await using host = await strangeHost(
+    cluster,
+    () =>
+      Response.json({ code: "no_such_path", detail: "There is no path" }, {
+        status: 404,
+        headers: { "content-type": "application/problem+json" },
+      }),
+  );
+  const response = await host.a.send("POST", `/vms/${host.vm}/tags`, { remove: ["env"] });
+  const { code, detail } = await response.json();
+  assert.deepEqual([response.status, code], [404, "no_such_path"]);
+  assert.match(detail, /^Cannot set and remove tags of VM .*: host "virt2" needs an upgrade/);
+});
+
 Deno.test("each kind of operation has its deadline, and 504 names the host that let it pass", async () => {
   await using cluster = await ApiCluster.start(2);
   const release = Promise.withResolvers<void>();
