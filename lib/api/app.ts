@@ -70,6 +70,7 @@ import { addKeptDiskOperation } from "./routes/storage/kept_disks.ts";
 import { withRemedies } from "./pipeline/refusal_remedies.ts";
 import { addTagOperation } from "./routes/vms/tags.ts";
 import { NetworkGrants } from "./pipeline/network_grants.ts";
+import { hostOfId } from "../model/cluster/host_id.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -186,14 +187,23 @@ export function createApp(o: ApiOptions): Api {
     return data.def;
   };
   const networks = o.ports?.networks;
+  const lacksGrants = (host: string): boolean =>
+    host !== hostUuid && cluster?.member(host)?.peer.capabilities.has("scope_grants") === false;
+  const isRunning = async (id: string): Promise<boolean> => {
+    const host = hostOfId(id, Array.from(inventory.hosts(), ({ uuid }) => uuid)) ?? hostUuid;
+    const operation = host === hostUuid
+      ? operations.get(id)
+      : await forwarder.read(host, `/operations/${id}`, READ_MS, AbortSignal.timeout(READ_MS)).catch(() =>
+        undefined
+      );
+    return Object(operation).state === "running";
+  };
   const grants = new NetworkGrants({
     networks,
     storage,
     access: o.access,
     olderHosts: () =>
-      [...inventory.hosts()].filter(({ uuid }) =>
-        uuid !== hostUuid && cluster?.member(uuid)?.peer.capabilities.has("scope_grants") === false
-      ).map(({ def }) => def.name),
+      [...inventory.hosts()].filter(({ uuid }) => lacksGrants(uuid)).map(({ def }) => def.name),
   });
   const guard = new TokenGuard({
     hostUuid,
@@ -204,6 +214,8 @@ export function createApp(o: ApiOptions): Api {
     countsSnapshots: (user) => o.access?.countsSnapshots(user) ?? true,
     grants,
     definitionOf,
+    isRunning,
+    chargesBackups: (vm) => !lacksGrants(inventory.vm(vm)?.host ?? hostUuid),
     snapshotsOf: snapshotReader({ hostUuid, disks: o.disks, storage, forwarder, timeoutMs: READ_MS }),
   });
   const endpoints = new Endpoints({

@@ -78,7 +78,11 @@ export class Batches {
       const rising = inStartOrder(stage, ({ rule }) => rule);
       return isStop ? rising.toReversed() : rising;
     }).map((group) => group.map(({ index, rule }) => ({ index, delayMs: isStop ? 0 : rule.delayMs })));
-    return { format: "batch 1", batch, requester, groups };
+    // A disk quota allows one backup at a time, see RunningBackups.
+    const hasDiskQuota = sender.principal?.kind === "user" &&
+      sender.principal.scope?.limits?.disk !== undefined;
+    const isSerial = hasDiskQuota && batch.items.some(({ route = batch.route }) => route === BACKUP_ROUTE);
+    return { format: "batch 1", batch: isSerial ? { ...batch, parallel: 1 } : batch, requester, groups };
   }
 
   async dryRun(plan: BatchPlan): Promise<BatchResult> {

@@ -28,7 +28,13 @@ import { onStorage } from "./on_storage.ts";
 import type { Input, Operation, OperationHandler, Transfer, TrashRequest } from "./operation.ts";
 import { requireReservedKept } from "./reserved_settings.ts";
 import type { SnapshotReader } from "./snapshot_space.ts";
-import { type DefinedVm, type QuotaHolder, type QuotaUse, TokenLimits } from "./token_limits.ts";
+import {
+  type DefinedVm,
+  type QuotaHolder,
+  type QuotaUse,
+  TokenLimits,
+  type TokenLimitsOptions,
+} from "./token_limits.ts";
 import {
   definitionIn,
   isVisible,
@@ -43,7 +49,8 @@ import { uploadsOf } from "../../storage/images/uploads.ts";
 import type { NetworkGrants } from "./network_grants.ts";
 
 /** Dependencies of {@link TokenGuard}. */
-export interface TokenGuardOptions extends KnownObjects {
+export interface TokenGuardOptions
+  extends KnownObjects, Pick<TokenLimitsOptions, "chargesBackups" | "isRunning"> {
   /** Reads a definition, with the sizes of its disks. */
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
   readonly snapshotsOf: SnapshotReader;
@@ -82,6 +89,8 @@ export class TokenGuard {
       vms: () => options.inventory.vms(),
       definitionOf: options.definitionOf,
       snapshotsOf: options.snapshotsOf,
+      chargesBackups: options.chargesBackups,
+      isRunning: options.isRunning,
       countsOnlyManaged: options.compat === "0.2",
       countsSnapshots: options.compat === "0.2" || options.compat === "0.3"
         ? undefined

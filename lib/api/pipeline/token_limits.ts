@@ -27,6 +27,7 @@ import type { Input, Operation, OperationHandler, Transfer } from "./operation.t
 import { type SnapshotReader, SnapshotSpace } from "./snapshot_space.ts";
 import { quotaExceeded } from "../../model/access/quota_error.ts";
 import { withBody } from "./token_scope.ts";
+import { RunningBackups } from "./running_backups.ts";
 
 /** How many definitions are read at a time. */
 const CONCURRENCY = 16;
@@ -52,6 +53,10 @@ export interface TokenLimitsOptions {
   readonly transferred: (user: string) => Promise<ReadonlyMap<string, number>>;
   /** The size of the backups that were charged to a scope. */
   readonly backupsMiB: (scope: VmScope) => Promise<number>;
+  /** Whether the host of a VM can charge a backup to a quota. Up to 0.4, none can. */
+  readonly chargesBackups: (vm: string) => boolean;
+  /** False also if the operation's host does not answer, so that it does not stop the team. */
+  readonly isRunning: (operation: string) => Promise<boolean>;
   /** The disks that VMs of the scope have left behind. Some may be attached again. */
   readonly ownedDisks: (
     scope: VmScope,
@@ -111,6 +116,7 @@ export class TokenLimits {
   /** So do snapshots that are being taken. */
   readonly #snapshotting = new Set<{ readonly vm: VmEntry; readonly sizeMiB: number }>();
   readonly #snapshots: SnapshotSpace;
+  readonly #runningBackups: RunningBackups;
   /** Their last measured size, by the limits of a scope. */
   readonly #backups = new WeakMap<VmAmounts, number>();
   /** An entry is replaced when the definition of its VM changes. */
@@ -122,6 +128,7 @@ export class TokenLimits {
   constructor(options: TokenLimitsOptions) {
     this.#o = options;
     this.#snapshots = new SnapshotSpace(options.snapshotsOf);
+    this.#runningBackups = new RunningBackups(options.isRunning);
   }
 
   /**
@@ -179,9 +186,13 @@ export class TokenLimits {
       }
       if (snapshot) return this.#snapshot(scope, name, uuid, snapshot(input), () => handler(input));
       if (backsUp) {
+        if (!this.#o.chargesBackups(uuid)) throw uncounted("a backup", " until the VM's host is upgraded");
+        const holder = user.group === undefined ? `token ${name}` : `group ${user.group}`;
+        const leftMiB = (): Promise<number> => this.#requireSpace(scope, name, 1);
         // Only the VM's host can tell how large the backup will be.
-        return this.#requireSpace(scope, name, 1).then((quota) =>
-          handler(withBody(input, (sent) => ({ ...Object(sent), quota })))
+        return this.#runningBackups.answer(
+          { holder, vm: uuid, exchange: input.exchange, leftMiB },
+          (quota) => handler(withBody(input, (sent) => ({ ...Object(sent), quota }))),
         );
       }
       if (moved.upload || moved.addsImage) {
