@@ -60,7 +60,8 @@ const Scope = z.strictObject({
     }),
   firewalls: z.array(z.string().refine((name) => GROUP_NAME.test(name), GROUP_NAME_RULE)).max(GRANTS_MAX)
     .readonly().optional().openapi({
-      description: "The firewall groups that its NICs may name. Without it, all",
+      description:
+        "The firewall groups that its NICs may name. Without it all, or none with `private` and `networks`",
     }),
   file_restore: z.boolean().optional().openapi({
     description: "It may call BackupFileList and BackupFileGet for its backups",

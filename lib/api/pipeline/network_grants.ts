@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { managedNic } from "../../host/nics.ts";
-import { hasGrants, mayUseNetwork, neededGrants, parseGrant } from "../../model/access/network_grant.ts";
+import {
+  grantedFirewalls,
+  hasGrants,
+  mayUseNetwork,
+  neededGrants,
+  parseGrant,
+} from "../../model/access/network_grant.ts";
 import type { User } from "../../model/access/principal.ts";
 import type { VmScope } from "../../model/access/vm_scope.ts";
 import { staticAddresses } from "../../model/definition/cloud_init.ts";
@@ -84,9 +90,10 @@ export class NetworkGrants {
     throw new VirtxError("conflict", `Cannot delete ${what} "${name}": it is granted to ${listed(holders)}`);
   }
 
-  /** Bridges, libvirt's networks and firewall groups are only restricted if the scope lists them. */
+  /** Bridges, libvirt's networks and firewall groups are only restricted if the scope has grants. */
   async #checkGranted(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
-    const { networks, firewalls } = user.scope ?? {};
+    const networks = user.scope?.networks;
+    const firewalls = grantedFirewalls(user.scope);
     const positions = matchNets(before?.nets ?? [], def.nets);
     for (const [at, net] of def.nets.entries()) {
       const old = before?.nets[positions[at] ?? -1];
@@ -104,7 +111,8 @@ export class NetworkGrants {
 
   /** A tag gives a VM a firewall group as well. The scope's own tag is the administrator's choice. */
   async #checkTags({ scope = {} }: User, def: Vmdef, before?: Vmdef): Promise<void> {
-    const { firewalls, custom = [] } = scope;
+    const { custom = [] } = scope;
+    const firewalls = grantedFirewalls(scope);
     if (!firewalls || def.custom.length === 0) return;
     const kept = await this.#ask((networks) =>
       networks.firewallsByTag([custom, before?.custom ?? []].flat())

@@ -60,3 +60,11 @@ export function mayUseNetwork(user: User, name: string, users: readonly string[]
 export function hasGrants({ networks, firewalls, file_restore }: VmScope): boolean {
   return networks !== undefined || firewalls !== undefined || file_restore === true;
 }
+
+/**
+ * The firewall groups that a scope may join, or undefined for all. Joining one reveals its rules, so a
+ * private scope has none by default. Scopes without a network grant, like all up to 0.4, keep their reach.
+ */
+export function grantedFirewalls(scope: VmScope = {}): readonly string[] | undefined {
+  return scope.firewalls ?? (scope.private && scope.networks ? [] : undefined);
+}

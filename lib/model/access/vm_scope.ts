@@ -15,7 +15,7 @@ export interface VmScope {
   readonly private?: boolean | undefined;
   /** What its VMs may be connected to; see network_grant.ts. Without it, every bridge is allowed. */
   readonly networks?: readonly string[] | undefined;
-  /** The firewall groups that its NICs may name. Without it, all. */
+  /** The firewall groups that its NICs may name. See grantedFirewalls for the default. */
   readonly firewalls?: readonly string[] | undefined;
   /** Whether it may read single files in its backups. */
   readonly file_restore?: boolean | undefined;

@@ -77,7 +77,12 @@ export function scopeFields(
   const grants = [
     ...anyBridge ? [] : [networks],
     { key: "anyBridge", label: "Allow every bridge", hint: "That includes the hosts' own LAN." },
-    { key: "firewall", label: "Only these firewall groups", widget: FirewallsField, placeholder: "All" },
+    {
+      key: "firewall",
+      label: "Only these firewall groups",
+      widget: FirewallsField,
+      placeholder: isPrivate && !anyBridge ? "None" : "All",
+    },
     {
       key: "file-restore",
       label: "Allow file restores",

@@ -8,7 +8,7 @@ import { Note } from "../parts/basics.tsx";
 import { Check, Field } from "../parts/forms.tsx";
 import { networkWord } from "../parts/network_choices.ts";
 import { escaped } from "../parts/flags.ts";
-import { grantedVlans, parseGrant } from "../../model/access/network_grant.ts";
+import { grantedFirewalls, grantedVlans, parseGrant } from "../../model/access/network_grant.ts";
 import { cluster } from "../live/store.ts";
 
 /** A NIC in a form, in the words of --net. */
@@ -74,7 +74,7 @@ export function NicFields(
     ),
   ].join(", ");
   const chosen = new Set(nic.firewall.split("+").filter(Boolean));
-  const offered = cluster.link.user?.scope?.firewalls ?? known.map(({ name }) => name);
+  const offered = grantedFirewalls(cluster.link.user?.scope) ?? known.map(({ name }) => name);
   const groups = [...new Set([...offered, ...chosen])];
   const vlans = vlanChoices(nic, saved);
   const grantedVlan = vlans?.includes(nic.vlan) ? undefined : vlans?.[0];

@@ -190,6 +190,34 @@ Deno.test("a team uses what it is granted", async (t) => {
     },
   );
 
+  await t.step("a private scope with a network grant joins no firewall group by default", async () => {
+    const guesses = (name: string): readonly object[] => [
+      defined(name, "open,firewall=secret"),
+      { vmdef: { ...defined(name, "open").vmdef, custom: [{ name: "role", value: "ops" }] } },
+    ];
+    await admin.does("POST /networks/open", { users: ["mint", "sage"] });
+    const mint = await team("mint", { name: "mint*", private: true, networks: [] });
+    for (const body of guesses("mint")) {
+      await refused("POST /vms", body, /firewall group .* is not given/, mint);
+    }
+    await mint.does("POST /vms?dry_run=true", defined("mint", "open"));
+    const released = await team("sage", { name: "sage*", private: true });
+    for (const body of guesses("sage")) await released.does("POST /vms?dry_run=true", body);
+  });
+
+  await t.step("the backups of a batch cannot exceed the quota together", async () => {
+    const plum = await team("plum", { name: "plum*", limits: { disk: 26 } });
+    const items = [];
+    for (const name of ["plum1", "plum2"]) {
+      items.push({ uuid: await plum.does("POST /vms", defined(name)) });
+      await run("qemu-io", "-c", "write -P 7 0 6M", host.root.at(`ds/${name}/disk0.qcow2`));
+    }
+    const batch = { route: "POST /vms/{uuid}/backups", parallel: 2, items };
+    const [first, second] = (await plum.does("POST /batches", batch)).items;
+    assert.deepEqual([first.state, second.error?.code], ["completed", "limit_exceeded"]);
+    assert.equal((await plum.does("GET /quota")).space.backups, 7);
+  });
+
   await t.step("its own backups count towards its quota, and it can delete only those", async () => {
     const navy = await team("navy", { name: "navy*", private: true, limits: { disk: 20 } });
     const rival = await team("rival", { name: "rival*", limits: { disk: 20 }, file_restore: true });
