@@ -17,6 +17,7 @@ import { listed } from "../std/listed.ts";
 import type { ClusterSecrets } from "./cluster_secrets.ts";
 import { byName } from "../std/by_name.ts";
 import { sha256 } from "../std/sha256.ts";
+import { quoteIfNeeded } from "../std/quote.ts";
 
 /** How long a new secret waits for active hosts to send their keys. They notice it within 2.5 s. */
 const READERS_MS = 10_000, LOOK_MS = 100;
@@ -105,7 +106,9 @@ export class SecretService {
       lacking.length > 0 &&
       `${listed(lacking)} cannot decrypt it yet; a host gets it when it reaches a CA holder`,
       users.length > 0 &&
-      `running guests keep the earlier value until they migrate or start again: ${listed(users)}`,
+      `running guests keep the earlier value until they migrate or start again: ${
+        listed(users.map(quoteIfNeeded))
+      }`,
     ].filter(Boolean);
     return warnings.length === 0 ? undefined : warnings.join("; ");
   }
@@ -114,7 +117,9 @@ export class SecretService {
   async delete(name: string, force: boolean, mode: Mode = {}): Promise<void> {
     const users = force ? [] : (await this.#users(name)).get(name) ?? [];
     if (users.length > 0) {
-      const why = `${listed(users)} could not start or migrate without it; use --force to delete it anyway`;
+      const why = `${
+        listed(users.map(quoteIfNeeded))
+      } could not start or migrate without it; use --force to delete it anyway`;
       throw new VirtxError("conflict", `Cannot delete secret "${name}": ${why}`);
     }
     await this.#o.secrets.writer.delete(name, mode);

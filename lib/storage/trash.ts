@@ -28,6 +28,7 @@ import {
 } from "./trash_entries.ts";
 import type { RestoreTarget, TrashInfo } from "./trash_info.ts";
 import { type Removal, type RemovalOutcome, TrashRemoval } from "./trash_removal.ts";
+import { quoteIfNeeded } from "../std/quote.ts";
 
 /** The name of a file that is written to read the storage's clock. */
 const PROBE = /^\.now\.[0-9a-f-]{36}\.tmp$/;
@@ -480,7 +481,7 @@ export class Trash {
 
   #reportForeign(id: string, paths: readonly string[]): void {
     this.#reported.add(id);
-    const reason = `the trash has a file that nobody deleted, from ${paths.join(", ")}; ` +
+    const reason = `the trash has a file that nobody deleted, from ${paths.map(quoteIfNeeded).join(", ")}; ` +
       `virtx trash restore ${id} puts it back once its path is free, virtx trash empty --force ${id} deletes it`;
     this.#o.health?.report(causeOf(id), {
       code: "trash_foreign_file",

@@ -18,6 +18,7 @@ import { LayeredVm } from "./snapshots/layered_vm.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
 import { allDisks } from "../model/vm.ts";
 import { given } from "../std/given.ts";
+import { quoteIfNeeded } from "../std/quote.ts";
 
 /** Tells what the disks of this host's VMs take on the storage, and gives back what they do not need. */
 export class DiskSpace implements DiskSpaceUseCases {
@@ -121,7 +122,11 @@ function thinFiles(xml: string, control: OperationControl | undefined): readonly
   );
   for (const { path } of outside) control?.warn(`skipped: disk "${path}" ${hostFileProblem(path)}`);
   if (other.length > 0) {
-    control?.warn(`skipped, because they are not thin files: ${other.map(({ path }) => path).join(", ")}`);
+    control?.warn(
+      `skipped, because they are not thin files: ${
+        other.map(({ path }) => path).map(quoteIfNeeded).join(", ")
+      }`,
+    );
   }
   const tree = readTree(xml);
   return thin.flatMap((

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** That a host takes no VMs, until `virtx host resume`. */
 export interface Maintenance {
@@ -25,5 +26,5 @@ export interface HostSettings {
 
 /** Why a host in maintenance takes no VM, as the end of a sentence about the host. */
 export function maintenanceReason({ purpose }: Maintenance): string {
-  return `it is in maintenance${purpose && ` (${purpose})`} until virtx host resume`;
+  return `it is in maintenance${purpose && ` (${quoteIfNeeded(purpose)})`} until virtx host resume`;
 }

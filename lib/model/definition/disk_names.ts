@@ -3,6 +3,7 @@
 import { VirtxError } from "../error.ts";
 import type { Disk } from "../vm.ts";
 import { fileName } from "./new_paths.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** The disks with this path, name, ID or file name: by the first of these that any disk has. */
 export function disksCalled(ref: string, disks: readonly Disk[]): readonly Disk[] {
@@ -20,7 +21,7 @@ export function namedDisk(ref: string, disks: readonly Disk[], owner: string): D
   const [disk, other] = disksCalled(ref, disks);
   if (disk !== undefined && other === undefined) return disk;
   const paths = disks.filter(({ path }) => path !== "")
-    .map(({ path, label }) => label ? `${path} (${label})` : path).join(", ");
+    .map(({ path, label }) => label ? `${quoteIfNeeded(path)} (${label})` : quoteIfNeeded(path)).join(", ");
   const why = disk === undefined ? "is none" : "fits several";
   throw new VirtxError(
     "invalid",

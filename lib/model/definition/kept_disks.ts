@@ -10,6 +10,7 @@ import { stackOf } from "../stack.ts";
 import { allDisks, type Disk, isProvisioned, outlivesVm, type Vmdef } from "../vm.ts";
 import { formatSize } from "../sizes.ts";
 import { withFreeNumbers } from "./free_paths.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 export interface Handover {
   readonly def: Vmdef;
@@ -49,7 +50,7 @@ export async function withKeptDisks(
   if (!allDisks(wanted).some(awaitsKeptDisk)) return { def: wanted, host: "", notes: [] };
   const { def, host, disks } = handOver(wanted, (await list()).items);
   const notes = disks.map(({ label, path, size, wantedMiB }) =>
-    `disk "${label}" is ${path}, which the earlier ${def.name} has left` +
+    `disk "${label}" is ${quoteIfNeeded(path)}, which the earlier ${quoteIfNeeded(def.name)} has left` +
     (size > 0 && size < wantedMiB ? `; it has ${formatSize(size)} until you resize it` : "")
   );
   return { def: await withFreeNumbers(def, typed, () => Promise.resolve([])), host, notes };

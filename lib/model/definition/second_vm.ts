@@ -16,6 +16,7 @@ import { START_FIELDS, startRuleOf } from "./start_order.ts";
 import { TEST_FIELD } from "../test_vm.ts";
 import { isVolume } from "../storage/volume.ts";
 import { withoutHiddenUserData } from "./user_data.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /**
  * - `copy`: a clone, or a VM that is restored from a backup or the trash under another name.
@@ -77,7 +78,8 @@ export const INHERITANCE: readonly Setting[] = [
     isField: isTag,
     heirs: ALL,
     note(original, copy) {
-      const tags = copy.custom.filter(isTag).map(({ name, value }) => `${name}=${value}`).join(", ");
+      const tags = copy.custom.filter(isTag).map(({ name, value }) => `${name}=${value}`).map(quoteIfNeeded)
+        .join(", ");
       return original.custom.some(isTag) && tags &&
         `the copy keeps the tags that jobs and firewalls select by: ${tags}`;
     },

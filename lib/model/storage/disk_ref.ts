@@ -4,6 +4,7 @@ import { networkVolumeProblem } from "../network_pool.ts";
 import { DEVICES_ROOT, IMAGES_ROOT, isBelow } from "../paths.ts";
 import { pathProblem } from "../rules.ts";
 import { isVolume, volumePoolPath } from "./volume.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** The kinds of disk that have a driver (adding-a-driver.md). */
 export type DriverKind = "file" | "lun" | "iscsi" | "lvm" | "rbd";
@@ -154,5 +155,5 @@ export function hostFileProblem(path: string): string | undefined {
   if (!isHostFile(path)) return undefined;
   const directory = path.slice(0, Math.max(0, path.lastIndexOf("/"))) || "DIRECTORY";
   return `is in no pool; adopt it in place (virtx storage adopt ${directory}, then virtx vm import VM), or ` +
-    `move it first: virtx vm move-disk VM ${path} /vms`;
+    `move it first: virtx vm move-disk VM ${quoteIfNeeded(path)} /vms`;
 }

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** What users are told of snapshots that virsh or virt-manager has taken. */
 export function libvirtSnapshotAdvice(vm: string, names: readonly string[]): string {
   return `libvirt has snapshots of its own: ${
-    names.join(", ")
+    names.map(quoteIfNeeded).join(", ")
   }. They block virtxd's snapshots and disk moves. ` +
     `On the VM's host, use one with virsh snapshot-revert ${vm} NAME, or remove it with virsh snapshot-delete`;
 }

@@ -19,6 +19,7 @@ import { Evacuation, inOrder, isOff, waiting } from "./evacuation.ts";
 import { Failback } from "./failback.ts";
 import { Job } from "./job.ts";
 import type { DrainedHost } from "./ports.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** Dependencies of {@link Drains}. */
 export interface DrainsOptions {
@@ -164,7 +165,9 @@ export class Drains implements Disposable {
       const reboots = drained.options.reboot && guests.length === 0 && drained.problem === "";
       if (reboots) return await this.#reboot(drained, signal);
       const problem = drained.problem ||
-        (drained.options.reboot ? `it was not rebooted, because it still has ${listed(guests)}` : "");
+        (drained.options.reboot
+          ? `it was not rebooted, because it still has ${listed(guests.map(quoteIfNeeded))}`
+          : "");
       await file.write({ ...drained, phase: "drained", problem });
     } else if (file.drain?.phase === "rebooting") await this.#awaitReboot(file.drain, signal);
     else if (file.drain?.phase === "resuming") {

@@ -20,6 +20,7 @@ import { listed } from "../../std/listed.ts";
 import type { RollingReboot, RollingRebootOptions } from "../../wire/rolling_reboot.ts";
 import type { RebootedHosts } from "./hosts.ts";
 import { asOf } from "./status.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 const LOOK_MS = 1_000;
 /** How long the next host of an attended reboot waits for the client. */
@@ -82,7 +83,7 @@ export class RollingReboots {
         turn.vms = await hosts.preview(turn.host, drainOptions(request), by);
         const staying = turn.vms.filter(({ state }) => state === "stayed");
         if (staying[0] === undefined) return;
-        const names = listed(staying.map(({ name }) => name));
+        const names = listed(staying.map(({ name }) => name).map(quoteIfNeeded));
         throw new VirtxError("conflict", `${names} would stay there (${staying[0].reason})`);
       } catch (error) {
         throw VirtxError.wrap(error, `Cannot reboot host "${turn.name}"`);
@@ -299,5 +300,5 @@ function failureOf(drain: Drain, host: string): string | undefined {
   if (phase !== "drained" && phase !== "resumed") return undefined;
   if (problem !== "" || phase === "drained") return problem || "it was not rebooted";
   const off = leftOff(drain, host).map(({ name }) => name);
-  return off.length > 0 ? `${listed(off)} did not start again` : undefined;
+  return off.length > 0 ? `${listed(off.map(quoteIfNeeded))} did not start again` : undefined;
 }

@@ -23,6 +23,7 @@ import {
 } from "./layout.ts";
 import { ifDamaged, isConflict, requireUndamaged } from "./damage.ts";
 import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 type ReadBackup = (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined>;
 
@@ -169,7 +170,7 @@ export class BackupChains {
       }
       requireUndamaged(at, name);
       if (at.files?.includes(diskFile(index) + SUSPECT)) {
-        doubt ??= `the increments of ${path} were found to differ from the disk`;
+        doubt ??= `the increments of ${quoteIfNeeded(path)} were found to differ from the disk`;
       }
       chain.push({ backup: at, name, file, doubt });
       if (disk.parent === undefined) return chain;

@@ -21,6 +21,7 @@ import {
 } from "./layout.ts";
 import { measureBackupImage } from "./measure.ts";
 import { mergeImages } from "./qcow2_merge.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** Files that are being written. Uploads leave them out. */
 const DRAFT = ".fold.";
@@ -173,7 +174,7 @@ export class BackupFolding {
     const [top, ...bases] = links.map(({ file }) => ({ file, format: "qcow2" } as const));
     const old = top && { ...top, bases, bytes, physicalMiB: sizes.dataMiB ?? sizes.physical };
     if (!old || !await qemuImg.isIdentical(old, { file, format: "qcow2" }, signal)) {
-      throw new VirtxError("storage", `the merged image of ${path} differs from its sources`);
+      throw new VirtxError("storage", `the merged image of ${quoteIfNeeded(path)} differs from its sources`);
     }
     const pathBelow = links.reduce(
       (at, { backup }) => backup.manifest.disks.find((one) => one.path === at)?.parent?.path ?? at,

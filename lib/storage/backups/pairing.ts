@@ -6,6 +6,7 @@
 import { savedDiskId } from "../../model/definition/saved_disks.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
 import type { Manifest } from "./backup_manifest.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 type SavedDisk = Manifest["disks"][number];
 
@@ -39,9 +40,11 @@ export function mispairing(
   if (id === undefined) return undefined; // those versions had no switchover
   const own = diskWithId(parent, id);
   if (own?.path === (link?.path ?? path)) return undefined;
-  const subject = `the increment of ${path} in backup ${name}`;
+  const subject = `the increment of ${quoteIfNeeded(path)} in backup ${name}`;
   if (own) {
-    const reason = `${subject} is based on another disk (it belongs on ${own.path} of ${parent.name})`;
+    const reason = `${subject} is based on another disk (it belongs on ${
+      quoteIfNeeded(own.path)
+    } of ${parent.name})`;
     return { isCertain: true, reason };
   }
   const hasLookalike = parent.manifest.disks.some((other) =>

@@ -41,6 +41,7 @@ import { subjectOf } from "../associations/associations.ts";
 import type { Succession } from "../associations/succession.ts";
 import { undeletion, type UndeletionOptions } from "../associations/undeletion.ts";
 import { outlivesVm } from "../../model/vm.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -154,7 +155,7 @@ export class DeletedVms implements TrashUseCases {
       id,
       async (info, back, free) => {
         const lost = info.files.flatMap(({ path }) => back.includes(path) || statePartAt(path) ? [] : [path]);
-        const loss = `the trash does not have ${lost.join(", ")} any more`;
+        const loss = `the trash does not have ${lost.map(quoteIfNeeded).join(", ")} any more`;
         if (lost.length > 0) warnings.push(loss);
         if (info.xml === undefined || own === undefined || plan === undefined) return;
         const holder = await this.#hostOf(uuid);

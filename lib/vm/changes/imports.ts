@@ -36,6 +36,7 @@ import { hasLocalVariables } from "./variables.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { libvirtSnapshotAdvice } from "../../model/storage/libvirt_snapshots.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** Dependencies of {@link Imports}. */
 export interface ImportsOptions {
@@ -108,7 +109,7 @@ export class Imports {
     }
     const paths = disksOf(xml) ?? [];
     const { own, base } = await owners.find(paths, uuid, { bases: true });
-    for (const [path, user] of own) refuse("disks", `${path} belongs to ${user}`);
+    for (const [path, user] of own) refuse("disks", `${quoteIfNeeded(path)} belongs to ${user}`);
     const recorded = await registry.everywhere(uuid);
     for (const { host, file } of recorded) {
       if (host === monitor.uuid) continue;
@@ -126,7 +127,7 @@ export class Imports {
     const warnings = [
       // It has the disks already, so a refusal would protect nothing.
       ...Array.from(base, ([path, clone]) => `do not start it: ${baseOfClone(path, clone)}`),
-      ...Array.from(disks?.skipped ?? [], ([path, why]) => `${path} is not adopted: ${why}`),
+      ...Array.from(disks?.skipped ?? [], ([path, why]) => `${quoteIfNeeded(path)} is not adopted: ${why}`),
       ...adopted.length > 0
         ? [
           "after a snapshot, a disk's file lacks the newer data; replace scripts that copy it with virtx vm backup",
@@ -216,7 +217,7 @@ export class Imports {
         ...newids && before.macs.length > 0 ? ["its NICs get MAC addresses of their own"] : [],
         ...newids && before.genid !== undefined ? ["it gets a generation id of its own"] : [],
         ...newids && variablesFile(xml) !== undefined ? ["its UEFI variables are reset"] : [],
-        ...newids ? [`its name in libvirt becomes the UUID; ${def.name} is its title`] : [],
+        ...newids ? [`its name in libvirt becomes the UUID; ${quoteIfNeeded(def.name)} is its title`] : [],
         ...ownedLines(def, written),
       ],
       obstacles,
@@ -331,7 +332,9 @@ function placeOf(disk: Disk): string {
   return isHostFile(disk.path)
     ? ", where it is: it is not below /vms/ds, so the VM cannot leave this host" +
       (isWritten(disk)
-        ? `; virtx vm move-disk VM ${disk.path} /vms moves it to a pool, and virtx storage adopt makes its directory one`
+        ? `; virtx vm move-disk VM ${
+          quoteIfNeeded(disk.path)
+        } /vms moves it to a pool, and virtx storage adopt makes its directory one`
         : "")
     : ", which virtxd keeps and does not change";
 }
@@ -339,5 +342,7 @@ function placeOf(disk: Disk): string {
 /** One line for each disk that gets a record. */
 function ownedLines(def: Vmdef, paths: readonly string[]): readonly string[] {
   return allDisks(def).filter((disk) => paths.includes(disk.path) && !isKeptDisk(disk))
-    .map(({ path }) => `disk ${path} is recorded as its own, so that no other VM of the cluster gets it`);
+    .map(({ path }) =>
+      `disk ${quoteIfNeeded(path)} is recorded as its own, so that no other VM of the cluster gets it`
+    );
 }

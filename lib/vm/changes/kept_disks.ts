@@ -12,6 +12,7 @@ import { allDisks, type Disk, namedDisks, outlivesVm, ownsStorage, type Vmdef } 
 import { listed } from "../../std/listed.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** The rules for `keep`. A request may leave it or the name out, so they apply to its result. */
 export async function keepObstacles(
@@ -60,5 +61,10 @@ export function keptDisksInSnapshots(
     .filter((path) => layersOver(xml, path).length > 0 || volumesOf(readTree(xml)).includes(path));
   const names = new Set(paths.flatMap((path) => snapshotsWith(readTree(xml), path)).map(({ name }) => name));
   if (names.size === 0) return { paths };
-  return { paths, warning: `the snapshots of its kept disks are deleted permanently: ${listed([...names])}` };
+  return {
+    paths,
+    warning: `the snapshots of its kept disks are deleted permanently: ${
+      listed([...names].map(quoteIfNeeded))
+    }`,
+  };
 }

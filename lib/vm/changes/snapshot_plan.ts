@@ -21,6 +21,7 @@ import { isSameData } from "../../std/json.ts";
 
 import type { DiskPlan } from "./disks.ts";
 import { requireNone } from "./obstacles.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 export interface SnapshotRequest {
   readonly xml: string;
@@ -185,7 +186,7 @@ export class SnapshotPlan {
   }
 
   #namesWith(path: string): string {
-    return snapshotsWith(this.tree, path).map(({ name }) => name).join(", ");
+    return snapshotsWith(this.tree, path).map(({ name }) => name).map(quoteIfNeeded).join(", ");
   }
 
   #refuse(message: string): void {

@@ -15,6 +15,7 @@ import { planUndo } from "./undo_plan.ts";
 import type { Updates } from "./updates.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** Dependencies of {@link undo}. */
 export interface UndoOptions {
@@ -102,7 +103,7 @@ async function stateOf(
   for (const { path } of files.filter(({ path }) => isStateCopy(path))) {
     const file = stateFiles?.get(path);
     const part = file === undefined ? {} : await storage.states.load(vm, path, file).catch((error) => {
-      throw VirtxError.wrap(error, `its copy ${path} is unusable`);
+      throw VirtxError.wrap(error, `its copy ${quoteIfNeeded(path)} is unusable`);
     });
     if (partsOf(part).length === 0) throw lost(path);
     state = { ...state, ...part };

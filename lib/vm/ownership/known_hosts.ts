@@ -21,6 +21,7 @@ import { listed } from "../../std/listed.ts";
 import type { CheckDepth } from "../../storage/drivers/driver.ts";
 import { RegisteredVms } from "./registered_vms.ts";
 import type { HostUseCases } from "../interfaces/use_cases.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** The interval of reading the records. It grows with the number of hosts that read them. */
 const LOOK_MS = 10_000;
@@ -343,7 +344,9 @@ export class KnownHosts implements HostUseCases, Disposable {
     const name = this.#nameOf(host);
     return new VirtxError(
       "host_has_vms",
-      `Cannot ${what}: ${many} registered there: ${listed(names)}. If you are sure that a VM does not ` +
+      `Cannot ${what}: ${many} registered there: ${
+        listed(names.map(quoteIfNeeded))
+      }. If you are sure that a VM does not ` +
         "run there any more, virtx vm register <vm> --host <another host> takes it over; virtx host " +
         `remove ${name} --force drops the host with its VMs from all lists, while their files stay`,
     );

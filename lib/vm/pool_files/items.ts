@@ -9,6 +9,7 @@ import { isUuid } from "../../model/uuid.ts";
 import { entryOf } from "../../storage/trash_claims.ts";
 import type { TrashEntry } from "../../storage/trash_entries.ts";
 import type { FoundFile, FoundGroup } from "./walk.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** A disk with the files of its snapshots, another file, a volume, or a directory of virtxd. */
 export interface Item {
@@ -43,7 +44,7 @@ export function fileItems(files: readonly FoundFile[]): Item[] {
       continue;
     }
     items.push({ ...fileItem(layer), kind: "other", note: "part of a snapshot" });
-    for (const owner of owners) doubt(owner, `${layer.path} may be one of its snapshots`);
+    for (const owner of owners) doubt(owner, `${quoteIfNeeded(layer.path)} may be one of its snapshots`);
   }
   return items;
 }
@@ -112,7 +113,7 @@ export function trashedVolumes(pool: string, trash: readonly TrashEntry[]): Item
 function deletedWords(entry: TrashEntry | undefined): string {
   if (entry?.info === undefined) return "";
   const { name, xml } = entry.info;
-  return xml === undefined ? `deleted files of ${name}` : `deleted VM ${name}`;
+  return xml === undefined ? `deleted files of ${quoteIfNeeded(name)}` : `deleted VM ${quoteIfNeeded(name)}`;
 }
 
 function plural(count: number): string {

@@ -20,6 +20,7 @@ import type { LastOwners } from "../ownership/last_owners.ts";
 import { doubt, fileItems, groupItem, type Item, trashedVolumes, volumeItem } from "./items.ts";
 import { neededByTrash, readReferences, type References, type ReferenceSources } from "./references.ts";
 import { PARALLEL_READS, walkPool } from "./walk.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /** How many disks one search for owners takes. Each search looks at the files of all VMs. */
 const DISKS_PER_SEARCH = 500;
@@ -96,7 +97,7 @@ function attribute({ storage, monitor, inventory }: SurveyOptions, item: Item, r
   const isLocal = storage.pools.isLocal(item.path);
   item.vms = [...users].filter(([, host]) => !isLocal || host === monitor.uuid).map(([vm]) => vm).sort();
   if (item.vms.length === 0) {
-    const names = listed([...users.keys()].map((vm) => inventory.vm(vm)?.name ?? vm));
+    const names = listed([...users.keys()].map((vm) => inventory.vm(vm)?.name ?? vm).map(quoteIfNeeded));
     doubt(item, `${names} on another host has a disk with this path, which may be the same file`);
   } else if (item.kind !== "iso") Object.assign(item, { kind: "disk", note: "" });
 }
@@ -131,7 +132,7 @@ async function protectBases(
     // An image without a VM whose header cannot be read needs nothing.
     const base = await storage.paths.backingFile(path).catch((error) => void reasonUnlessAway(error));
     const needed = base && orphans.get(base.path);
-    if (needed !== item) keep(needed, `backing file of ${path}`);
+    if (needed !== item) keep(needed, `backing file of ${quoteIfNeeded(path)}`);
   });
 }
 

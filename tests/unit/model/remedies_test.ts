@@ -11,6 +11,8 @@ import {
 import { REMEDY_ACTIONS } from "../../../lib/model/remedies/actions.ts";
 import { withFieldLabels } from "../../../lib/page/remedies/flag_labels.ts";
 import { shellAdviceIn } from "../../support/remedy_sweep.ts";
+import { quoteIfNeeded } from "../../../lib/std/quote.ts";
+import { maintenanceReason } from "../../../lib/model/cluster/host_settings.ts";
 
 const UUID = "6b1d3a52-0c1e-4f6a-9a55-0d6f6f0a7c11";
 const WEB = { kind: "vm", name: "web", uuid: UUID };
@@ -121,4 +123,16 @@ Deno.test("a command means its VM, whatever that is called", () => {
   for (const name of likeAnother) {
     assert.deepEqual(suggestionsIn(`run virtx vm start ${name}`, { ...WEB, name }), []);
   }
+});
+
+Deno.test("text that a message embeds is quoted if it could pass for advice", () => {
+  assert.equal(quoteIfNeeded("/vms/ds/web/disk0.qcow2"), "/vms/ds/web/disk0.qcow2");
+  fc.assert(
+    fc.property(fc.string(), fc.string(), (before, after) => {
+      const purpose = `${before} virtx vm delete db; ${after}`;
+      const message = maintenanceReason({ purpose, by: "root", since: 0 });
+      assert.deepEqual(suggestionsIn(message).map(({ action }) => action), ["host resume"]);
+    }),
+    { seed: 1, numRuns: 200 },
+  );
 });

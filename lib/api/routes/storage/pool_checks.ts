@@ -27,6 +27,7 @@ import { addObjectChange } from "../../pipeline/object_change.ts";
 import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { forgetVolumePool } from "./volume_pools.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** A host answers after 20 s at the latest, also if the pool hangs. */
 const STEP_MS = 30_000;
@@ -158,7 +159,9 @@ async function forget(
   const refuse = (why: string) => new VirtxError("conflict", `Cannot forget pool ${path}: ${why}`);
   if (path === SHARED_ROOT) throw refuse("the cluster keeps its records there");
   if (vms.length > 0) {
-    throw refuse(`VMs have disks there: ${listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm))}`);
+    throw refuse(
+      `VMs have disks there: ${listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm).map(quoteIfNeeded))}`,
+    );
   }
   const all = hostsOf(o);
   const mounted = hosts.filter(({ health }) => health !== "not_mounted");

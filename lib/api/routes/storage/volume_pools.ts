@@ -15,6 +15,7 @@ import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { networkPoolAt } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { byName } from "../../../std/by_name.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 const AdditionSchema = z.strictObject({
   name: z.string().refine(isPoolName, POOL_NAME_RULE).openapi({ description: "The name of the pool" }),
@@ -109,7 +110,7 @@ export async function forgetVolumePool(
 ): Promise<void> {
   const { pool } = volumeAt(path);
   if (vms.length > 0) {
-    const names = listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm));
+    const names = listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm).map(quoteIfNeeded));
     throw new VirtxError("conflict", `Cannot forget pool ${pool}: VMs have disks there: ${names}`);
   }
   await o.volumePools?.forget(pool, force, mode);

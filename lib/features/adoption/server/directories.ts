@@ -24,6 +24,7 @@ import {
 import type { AdoptedDisks } from "./disks.ts";
 import { adoptedDirectories, hasUnit, mount, removeUnit, unmount, writeUnit } from "./mount_units.ts";
 import { hostDisks, isSameFile } from "./plan.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** `vms` are those to import next, or those that an undo has changed. */
 export type DirectoryChange = HostDirectory & { readonly warnings: readonly string[] };
@@ -63,7 +64,7 @@ export class Directories {
 
   async adopt(path: string, name: string | undefined, { isDryRun }: Mode = {}): Promise<DirectoryChange> {
     const { files, tree, storage, poolWatch } = this.core;
-    return await this.#exclusively(`adopt ${path}`, async () => {
+    return await this.#exclusively(`adopt ${quoteIfNeeded(path)}`, async () => {
       const directory = await files.realPath(path);
       if (!directory || !(await files.lstat(directory))?.isDirectory) {
         refuse("this host has no such directory");
@@ -94,7 +95,7 @@ export class Directories {
 
   async undo(path: string, { isDryRun }: Mode = {}): Promise<DirectoryChange> {
     const { files, monitor, inventory, storage, poolWatch } = this.core;
-    return await this.#exclusively(`undo the adoption of ${path}`, async () => {
+    return await this.#exclusively(`undo the adoption of ${quoteIfNeeded(path)}`, async () => {
       const directory = await files.realPath(path) ?? path;
       const adopted = (await adoptedDirectories()).find((one) => one.directory === directory);
       if (adopted === undefined) throw new VirtxError("not_found", "this host has not adopted it");
@@ -190,7 +191,7 @@ export class Directories {
       const path = `${directory}/${OWN_DIRECTORY}/${kind}`;
       if (!await files.lstat(path) || (await files.names(path)).length === 0) continue;
       if (kind === "replicas") refuse("it has replicas; delete them first");
-      warnings.push(`${path} stays, but is out of reach until the directory is adopted again`);
+      warnings.push(`${quoteIfNeeded(path)} stays, but is out of reach until the directory is adopted again`);
     }
     return warnings;
   }

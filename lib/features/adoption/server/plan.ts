@@ -18,6 +18,7 @@ import { locateImage } from "../../../storage/location.ts";
 import { fileOf } from "../../../vm/changes/copies.ts";
 import { type AdoptedDirectory, rebased } from "../model/directory.ts";
 import { originsIn, type PathChange } from "./sources.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** A disk outside the pools. */
 interface HostDisk extends Disk {
@@ -157,13 +158,19 @@ export async function planUndo(
   for (const disk of parseAllDisks(xml).filter(({ path }) => inPool(path))) {
     const { path } = disk;
     if (ownsStorage(disk)) {
-      refuse(`has a managed disk there; first run virtx vm update ${vm} --disk ${path},man=unmanaged`);
+      refuse(
+        `has a managed disk there; first run virtx vm update ${vm} --disk ${
+          quoteIfNeeded(path)
+        },man=unmanaged`,
+      );
     }
     const { name = basename(path), volume } = originsIn(xml).get(path) ?? {};
     const original = `${dirname(path)}/${name}`;
     const rename = original === path ? undefined : { from: path, to: original };
     const file = directory + original.slice(pool.length);
-    if (rename && await files.lstat(file)) refuse(`cannot get ${file} back: another file has that name`);
+    if (rename && await files.lstat(file)) {
+      refuse(`cannot get ${quoteIfNeeded(file)} back: another file has that name`);
+    }
     const to = volume ? `${volume.pool}:${volume.volume}` : formerPaths.get(path) ?? file;
     changes.push({ from: path, to, volume, rename });
   }

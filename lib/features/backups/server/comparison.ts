@@ -19,11 +19,12 @@ import {
 } from "./guest_backup.ts";
 import { planStages } from "./staging.ts";
 import { diskWithId } from "../../../storage/backups/pairing.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** The chain has been marked as suspect, so the next backup copies that disk in full. */
 export class ChainDiffers extends VirtxError {
   constructor(path: string) {
-    super("conflict", `the increments of ${path} differ from the disk`);
+    super("conflict", `the increments of ${quoteIfNeeded(path)} differ from the disk`);
   }
 }
 

@@ -27,6 +27,7 @@ import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./pl
 import type { DrillUseCases } from "./use_cases.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { RunOutcome } from "../schema/job_runs.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** How many of a job's slots a waiting host tries at each pass. */
 const SLOT_TRIES = 4;
@@ -419,7 +420,9 @@ function comparisonProblem(all: readonly Backup[], latest: StoredBackup | undefi
   const overdue = latest?.manifest.disks.find(({ uncompared = 0 }) => uncompared > COMPARE_EVERY);
   return overdue && {
     ...problem,
-    reason: `the last ${overdue.uncompared} backups of ${owner} were not compared with ${overdue.path}`,
+    reason: `the last ${overdue.uncompared} backups of ${owner} were not compared with ${
+      quoteIfNeeded(overdue.path)
+    }`,
     remedy: "Free space for staging a full copy, or run virtx vm backup --full",
   };
 }

@@ -7,6 +7,7 @@
 import { orRefusal, VirtxError } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import type { Stage } from "../../../storage/backups/backup_store.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /**
  * QEMU records every hole of a full copy. That costs more than the data in a disk of at least this size, and
@@ -75,7 +76,7 @@ export async function planStages(
         stage = choice;
         break;
       }
-      if (choice.pool === own) why = `${path} cannot be staged in ${own}: ${refusal.message}`;
+      if (choice.pool === own) why = `${quoteIfNeeded(path)} cannot be staged in ${own}: ${refusal.message}`;
     }
     if (own !== target && (stage?.pool ?? target) === target) {
       const risk = `a hung backup pool would stall the guest, because ${why}`;
@@ -83,9 +84,13 @@ export async function planStages(
       warn(risk);
     }
     if (!stage && (compress || isTemporary)) {
-      warn(`there is no room to stage ${path}, so it is not ${isTemporary ? "compared" : "compressed"}`);
+      warn(
+        `there is no room to stage ${quoteIfNeeded(path)}, so it is not ${
+          isTemporary ? "compared" : "compressed"
+        }`,
+      );
     } else if (!stage && isFull && isOffsite) {
-      warn(`there is no room to reorder ${path}, so its upload will be larger`);
+      warn(`there is no room to reorder ${quoteIfNeeded(path)}, so its upload will be larger`);
     }
     stages.push(stage);
   }

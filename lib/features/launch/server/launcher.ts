@@ -18,6 +18,7 @@ import { LaunchImages } from "./images.ts";
 import { showWait } from "./progress.ts";
 import { checkHost } from "./host_check.ts";
 import { operandFor } from "../../../model/remedies/suggestions.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 interface LaunchRequest {
   readonly options: VmCreateOptions;
@@ -161,7 +162,7 @@ export class Launcher {
     if (isDeleted) {
       throw new VirtxError(failure.code, `${failure.message}; the new VM was deleted`, { cause: failure });
     }
-    control.leftUndone(VirtxError.wrap(failure, `${vmdef.name} was created, but not started`));
+    control.leftUndone(VirtxError.wrap(failure, `${quoteIfNeeded(vmdef.name)} was created, but not started`));
   }
 
   async #awaitGuest(

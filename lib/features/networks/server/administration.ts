@@ -23,6 +23,7 @@ import { tagsIn } from "./membership.ts";
 import { requireUnreferenced, whyUnresolved } from "./references.ts";
 import { type AskHosts, type Change, existing, Rollout, summary } from "./rollout.ts";
 import { EXTRA_ADDRESSES } from "./objects.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 const FINDINGS_MAX = 2_000;
 
@@ -305,7 +306,9 @@ export class Administration {
 
   async #requireUnused(what: string, id: string, groupTags?: readonly string[]): Promise<void> {
     const names = (await this.users(id, groupTags)).map(({ name }) => name);
-    if (names.length > 0) throw new VirtxError("conflict", `Cannot ${what}: it is used by ${listed(names)}`);
+    if (names.length > 0) {
+      throw new VirtxError("conflict", `Cannot ${what}: it is used by ${listed(names.map(quoteIfNeeded))}`);
+    }
   }
 }
 

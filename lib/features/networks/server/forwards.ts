@@ -26,6 +26,7 @@ import { type Change, existing, type Rollout } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
 import { EXTRA_ADDRESSES } from "./objects.ts";
 import { mayUseNetwork } from "../../../model/access/network_grant.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** Each port of a range that maps to other ports is an element in nftables. */
 const SHIFTED_PORTS_MAX = 1_024;
@@ -222,14 +223,14 @@ export class Forwards {
       const blocker = precedence.blockerOf(service);
       if (!blocker) continue;
       const by = `rule ${ruleText(blocker.rule)} of group ${blocker.group}`;
-      return `the firewall of ${vm.name} blocks ${ruleText(service)} by ${by}`;
+      return `the firewall of ${quoteIfNeeded(vm.name)} blocks ${ruleText(service)} by ${by}`;
     }
     const closed = wanted.filter((service) =>
       !applied.some(({ rules }) => rules.some((rule) => servicesOverlap(rule, service)))
     );
     if (own.length === 0 || closed.length === 0) return undefined;
     const rule = `${forward.protocol}:${closed.flatMap(({ ports }) => ports)}`;
-    return `the firewall of ${vm.name} drops ${rule}; allow it with virtx firewall update ${
+    return `the firewall of ${quoteIfNeeded(vm.name)} drops ${rule}; allow it with virtx firewall update ${
       own[0]
     } --in ${rule}`;
   }

@@ -27,6 +27,7 @@ import { type Rollout, summary } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
 import { EXTRA_ADDRESSES } from "./objects.ts";
 import { olderHosts } from "./older_hosts.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 const NicsSchema = z.object({ nics: z.array(NicStateSchema), counters: EnforcedSchema.shape.counters });
 const VmSchema = z.object({ nics: z.array(NicStateSchema), enforced: EnforcedSchema.optional() });
@@ -101,7 +102,12 @@ export class Inspection {
     for (const network of networks.cached.values()) {
       for (const claim of this.addresses.of(network)) {
         const vm = inventory.vm(claim.vm);
-        if (vm) note(originsOf(claim.groups ?? [], network, tagsIn(vm.custom), tagged), ` on ${vm.name}`);
+        if (vm) {
+          note(
+            originsOf(claim.groups ?? [], network, tagsIn(vm.custom), tagged),
+            ` on ${quoteIfNeeded(vm.name)}`,
+          );
+        }
       }
     }
     const warnings = new Map<string, string>();
@@ -117,7 +123,9 @@ export class Inspection {
   unmatched(tags: readonly string[]): string | undefined {
     if (tags.length === 0) return undefined;
     const used = new Set([...this.o.inventory.vms()].flatMap(({ custom }) => tagsIn(custom)));
-    return summary([...new Set(tags).difference(used)].map((tag) => `no VM has the tag ${tag} yet`));
+    return summary(
+      [...new Set(tags).difference(used)].map((tag) => `no VM has the tag ${quoteIfNeeded(tag)} yet`),
+    );
   }
 
   /** Names the NICs that a group cannot filter, although their VMs have its tags. */
@@ -169,10 +177,10 @@ export class Inspection {
       const host = this.rollout.nameOf(vm.host);
       throw new VirtxError(
         "unavailable",
-        `Cannot read the rules of ${vm.name} from ${host}: ${failures.get(vm.host)}`,
+        `Cannot read the rules of ${quoteIfNeeded(vm.name)} from ${host}: ${failures.get(vm.host)}`,
       );
     }
-    if (nics.length === 0) throw new VirtxError("conflict", `${vm.name} has no NIC`);
+    if (nics.length === 0) throw new VirtxError("conflict", `${quoteIfNeeded(vm.name)} has no NIC`);
     return nics.flatMap((nic): FamilyEnd[] => {
       const network = enforced?.plan.networks.find(({ name }) => name === nic.network) ??
         this.o.networks.cached.get(nic.network);

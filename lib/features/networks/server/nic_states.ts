@@ -11,6 +11,7 @@ import { originsOf, type TaggedGroup } from "./membership.ts";
 import type { Enforced, Plan, Port } from "./plan.ts";
 import { counterOf, dropCounterOf, policyOf } from "./policy.ts";
 import { operandFor } from "../../../model/remedies/suggestions.ts";
+import { quoteIfNeeded } from "../../../std/quote.ts";
 
 export interface LocalVm {
   readonly uuid: string;
@@ -49,7 +50,7 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
       running: vm.running !== undefined,
       state,
       groups: Array.from(origins, ([name, origin]) => ({ name, origin })),
-      problem: problem && `NIC ${mac} of ${vm.name} ${problem}`,
+      problem: problem && `NIC ${mac} of ${quoteIfNeeded(vm.name)} ${problem}`,
     });
     const next = vm.defined.find((one) => one.mac === mac);
     const restart = "stop and start the VM to apply its pending change";

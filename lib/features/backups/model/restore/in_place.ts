@@ -24,6 +24,7 @@ import {
   savedPath,
 } from "./plan.ts";
 import { withFirmwareOf } from "../../../../model/definition/firmware.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 /** So much of a VM's name fits into that of a restored LVM volume. */
 const LVM_STEM_MAX = 18;
@@ -69,7 +70,9 @@ export function planInPlace(
     const disk = replaced ?? namedDisk(saved.path, disksOfThen(backup), "the backup");
     const number = backup.disks.indexOf(saved);
     const like = choice.live ? disk.path.replace(/\.raw$/, ".qcow2") : disk.path;
-    if (like !== disk.path) converted.push(`${disk.path} is restored as qcow2, which a live restore needs`);
+    if (like !== disk.path) {
+      converted.push(`${quoteIfNeeded(disk.path)} is restored as qcow2, which a live restore needs`);
+    }
     // The pool of a volume that the VM has lost may be gone, too.
     const pool = choice.pool ?? (!replaced && isVolume(like) ? SHARED_ROOT : undefined);
     const path = restoredPath(like, { vmName: def.name, pool, mark, number }, disks);
@@ -92,9 +95,15 @@ export function planInPlace(
     ...partialNotes(source, choice),
     ...doubtNotes(source),
     ...converted,
-    ...newer.map(({ path }) => `${path} is not in backup ${backup.name}, and keeps its present data`),
+    ...newer.map(({ path }) =>
+      `${quoteIfNeeded(path)} is not in backup ${backup.name}, and keeps its present data`
+    ),
     ...system >= 0 && newer.length > 0
-      ? [`the backup's system disk is added as an extra disk; the VM still boots from ${osdisk.path}`]
+      ? [
+        `the backup's system disk is added as an extra disk; the VM still boots from ${
+          quoteIfNeeded(osdisk.path)
+        }`,
+      ]
       : [],
     ...misleadingNames(present, backup, choice, targets),
     ...base === def ? [] : ["the VM gets the firmware that it had at the time of the backup"],
@@ -161,12 +170,16 @@ function targetsOf(
   for (const [disk, rivals] of Map.groupBy(targets.keys(), (saved) => targets.get(saved))) {
     if (disk === undefined) continue;
     if (rivals.length > 1) {
-      const paths = rivals.map(({ path }) => path).join(" and ");
-      throw refusal(`${paths} would both replace ${disk.path}; --pair or --exclude the other one`);
+      const paths = rivals.map(({ path }) => quoteIfNeeded(path)).join(" and ");
+      throw refusal(
+        `${paths} would both replace ${quoteIfNeeded(disk.path)}; --pair or --exclude the other one`,
+      );
     }
     if (supports(disk.path, "copy")) continue;
     throw refusal(
-      `${disk.path} is not a file that can be replaced; restore the backup as a new VM (--name), or ` +
+      `${
+        quoteIfNeeded(disk.path)
+      } is not a file that can be replaced; restore the backup as a new VM (--name), or ` +
         "--exclude it",
     );
   }
@@ -186,7 +199,7 @@ function statedPairs(
     if (stated.has(path) || excluded.includes(path)) {
       throw new VirtxError(
         "invalid",
-        `Disk ${path} is paired ${stated.has(path) ? "twice" : "but not restored"}`,
+        `Disk ${quoteIfNeeded(path)} is paired ${stated.has(path) ? "twice" : "but not restored"}`,
       );
     }
     const writable = allDisks(def).filter(isWritten);

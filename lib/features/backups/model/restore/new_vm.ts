@@ -29,6 +29,7 @@ import {
   type RestorePlan,
   type RestoreSource,
 } from "./plan.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 export interface NewVmChoice extends DiskChoice {
   /** Makes it a copy. Without it, the deleted VM gets its name and its addresses back. */
@@ -67,7 +68,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     notes: [
       ...partialNotes(source, choice),
       ...doubtNotes(source),
-      ...local.map((path) => `${path} is left out: it is in no pool`),
+      ...local.map((path) => `${quoteIfNeeded(path)} is left out: it is in no pool`),
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`
       ),
@@ -93,7 +94,7 @@ export async function fittedToHost(
   });
   return {
     vmdef: await withFreeNumbers(withoutMedia(vmdef, missing.map(({ path }) => path)), [], obstaclesTo),
-    notes: [...notes, ...missing.map(({ path, why }) => `${path} is left out: ${why}`)],
+    notes: [...notes, ...missing.map(({ path, why }) => `${quoteIfNeeded(path)} is left out: ${why}`)],
   };
 }
 

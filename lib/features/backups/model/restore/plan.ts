@@ -11,6 +11,7 @@ import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../
 import { VirtxError } from "../../../../model/error.ts";
 import { type Backup, omittedDisks, parseBackupId, partialText } from "../../../../model/storage/backup.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 /** The backup to restore, and all backups of its VM if it is partial. */
 export interface RestoreSource {
@@ -73,7 +74,7 @@ export function stepText({ action, present, saved, path }: DiskStep): string {
     case "replace":
       return `${present} is replaced by the backup of ${saved}`;
     case "add":
-      return `${path} is created from the backup of ${saved}`;
+      return `${quoteIfNeeded(path)} is created from the backup of ${quoteIfNeeded(saved)}`;
     case "keep":
       return `${present} stays as it is`;
     case "omit":
@@ -96,7 +97,7 @@ export function disksOfThen({ vmdef, disks }: Backup): readonly Disk[] {
 export function savedPath(ref: string, backup: Backup): string {
   const { path } = namedDisk(ref, disksOfThen(backup), `backup ${backup.name}`);
   if (backup.disks.some((saved) => saved.path === path)) return path;
-  throw new VirtxError("invalid", `Backup ${backup.name} has no data of disk ${path}`);
+  throw new VirtxError("invalid", `Backup ${backup.name} has no data of disk ${quoteIfNeeded(path)}`);
 }
 
 /** The paths of the disks and media that a choice leaves out. @throws VirtxError invalid */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Decision, type Turn, waitUntil } from "./turn.ts";
 import type { VmView } from "./types.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 /** A VM for which those with the same HA order and a later start order wait. */
 export interface Predecessor {
@@ -52,10 +53,12 @@ export function waitForPredecessors(
   const first = earlier.find(({ readyAt }) => readyAt !== undefined) ?? earlier[0];
   if (first === undefined) return undefined;
   const { vm: { name }, readyAt } = first;
-  if (readyAt !== undefined) return waitUntil(turn, readyAt, `VM ${name} is booting`, "its start delay ends");
+  if (readyAt !== undefined) {
+    return waitUntil(turn, readyAt, `VM ${quoteIfNeeded(name)} is booting`, "its start delay ends");
+  }
   // This timer starts again after each delay, so a long chain keeps its order.
   const at = turn.timers.since(`start order ${uuid}`) + turn.observation.settings.orderMs;
-  return waitUntil(turn, at, `VM ${name} starts before it`, "it starts anyway");
+  return waitUntil(turn, at, `VM ${quoteIfNeeded(name)} starts before it`, "it starts anyway");
 }
 
 /** Its own host knows of a failed start at once, and the others by the second attempt. */

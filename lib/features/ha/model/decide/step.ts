@@ -9,6 +9,7 @@ import { type Decision, type Orphan, type Turn, waitForThaw, waitUntil } from ".
 import type { Action, Observation, State, VmView } from "./types.ts";
 import { judgeVm } from "./vms.ts";
 import { findPredecessors, isComing, type Predecessor, waitForPredecessors } from "./start_order.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const BLIND: Decision = { state: "uncertain", why: "the queried host is not in the lockspace" };
 
@@ -103,7 +104,7 @@ function start(
       )?.readyAt;
       const at = (delayEnd ?? timers.since(`order ${uuid}`)) + settings.orderMs;
       if (first !== undefined && first.record.policy.order < record.policy.order) {
-        wait = waitUntil(turn, at, `VM ${first.name} starts before it`, "it starts anyway");
+        wait = waitUntil(turn, at, `VM ${quoteIfNeeded(first.name)} starts before it`, "it starts anyway");
       }
       wait ??= waitForPredecessors(turn, vm, predecessors);
     }

@@ -24,6 +24,7 @@ import { Link } from "./link.ts";
 import { changedSelections } from "./selections.ts";
 import { isDigestOf, keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
 import { scopeOf } from "../../../../pki/host_certificate.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const INVITATION_MS = 3_600_000;
 /** How long the list waits for each remote. */
@@ -206,7 +207,7 @@ export class RemoteAdministration {
     const id = flaw === undefined ? (await this.#remotes.named(name)).id : remote?.id;
     const users = [...(await replications.all()).values()].filter((record) => record.remote === id);
     if (users.length > 0 && !force) {
-      const why = `it replicates ${listed(users.map((record) => record.name))}`;
+      const why = `it replicates ${listed(users.map((record) => record.name).map(quoteIfNeeded))}`;
       throw new VirtxError(
         "conflict",
         `Cannot delete remote "${name}": ${why}; run virtx replica delete, or use --force`,

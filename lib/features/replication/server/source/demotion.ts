@@ -19,6 +19,7 @@ import { problemOf, type SourceDisk, sourceDisks, sourceState } from "./disks.ts
 import { bitmapOf, readTracking } from "../common/tracking.ts";
 import { reserveDeparted } from "../target/reservations.ts";
 import { retainedIn } from "../../../../domain_xml/copies/claimed_disks.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 /**
  * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a
@@ -84,7 +85,9 @@ export async function failBack(
 ): Promise<string | undefined> {
   const { replications, monitor, inventory, vms, useCases, storage } = site;
   const known = await replications.of(vm);
-  if (known === undefined) throw new VirtxError("not_found", `VM ${vms.nameOf(vm)} is not replicated`);
+  if (known === undefined) {
+    throw new VirtxError("not_found", `VM ${quoteIfNeeded(vms.nameOf(vm))} is not replicated`);
+  }
   try {
     const standing = await remotes.consult(known);
     const record = await replications.of(vm);

@@ -16,6 +16,7 @@ import { DiskKey } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { sentDefinition } from "../common/source_facts.ts";
 import { bitmapOf, diskCheckpoint, type Tracking } from "../common/tracking.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const RULE = "only qcow2 files can be replicated";
 /** These disks cannot be moved, but a restore turns them into files. */
@@ -69,7 +70,9 @@ export async function sourceDisks({ hypervisor, storage }: Site, vm: string): Pr
 
 /** Why a disk that the guest writes to cannot be replicated, and the remedy. */
 export function problemOf(xml: string, path: string): string | undefined {
-  const byMove = `run virtx vm move-disk VM ${path} NEW.qcow2, with a path below ${IMAGES_ROOT}`;
+  const byMove = `run virtx vm move-disk VM ${
+    quoteIfNeeded(path)
+  } NEW.qcow2, with a path below ${IMAGES_ROOT}`;
   switch (diskRef(path).kind) {
     case "lun":
     case "iscsi":

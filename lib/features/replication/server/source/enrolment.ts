@@ -20,6 +20,7 @@ import { requireUpgradedRemote } from "../common/upgrades.ts";
 import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const VERB = "replicate";
 
@@ -90,7 +91,7 @@ function warningsOf(
   const unknown = Object.keys(pools ?? {}).filter((pool) => !filePools(site).includes(pool));
   const isRemapped = old?.isArmed && pools !== undefined && !isSameData(pools, old.settings.pools);
   return [
-    ...leftOut.map(({ path }) => `the read-only disk ${path} is left out`),
+    ...leftOut.map(({ path }) => `the read-only disk ${quoteIfNeeded(path)} is left out`),
     ...unknown.map((pool) => `the map names ${pool}, which is no file pool of its host`),
     ...isMapUnused ? ["the network map matches none of its NICs"] : [],
     ...isRemapped ? ["the disks that the replica already has stay in their pools"] : [],

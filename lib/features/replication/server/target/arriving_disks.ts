@@ -13,6 +13,7 @@ import { type Departure, type Past, wasOmitted, withId } from "../../model/depar
 import type { Point, ReplicaDisk } from "../../model/points.ts";
 import { mapped } from "../../model/settings.ts";
 import { filePools, poolOf, type Site } from "../common/site.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const NO_MEDIUM = { path: "", man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 } as const;
 const NEW_DISK = {
@@ -118,13 +119,17 @@ export async function arrivingDisks(
       const { man, prov } = past.omitted === undefined && former ? former : disk;
       disks.push({ ...disk, device: DiskDevice.disk, man, prov, path, size: toMiB(replica.bytes) });
       if (former && former.path !== path) {
-        warnings.push(`disk ${former.path} returns as ${path}: its path is taken, or in another pool`);
+        warnings.push(
+          `disk ${quoteIfNeeded(former.path)} returns as ${
+            quoteIfNeeded(path)
+          }: its path is taken, or in another pool`,
+        );
       }
     } else if (disk.path === "" || isAllowed && await isReadable(site, vm, disk.path)) {
       disks.push(disk);
     } else {
       if (disk.device === DiskDevice.cdrom) disks.push({ ...disk, ...NO_MEDIUM });
-      warnings.push(`${disk.path} is left out: it is not replicated`);
+      warnings.push(`${quoteIfNeeded(disk.path)} is left out: it is not replicated`);
     }
   }
   for (const former of stayed.filter((disk) => wasOmitted(past, disk))) {
@@ -132,7 +137,9 @@ export async function arrivingDisks(
     const isLacking = former.device === DiskDevice.cdrom ? drive?.path === "" : drive === undefined;
     if (!isLacking || disks.some(({ path }) => path === former.path)) continue;
     if (!await isReadable(site, vm, former.path)) {
-      warnings.push(`${former.path} is not attached again: it is gone, or another VM writes to it`);
+      warnings.push(
+        `${quoteIfNeeded(former.path)} is not attached again: it is gone, or another VM writes to it`,
+      );
     } else if (drive) disks[disks.indexOf(drive)] = { ...drive, path: former.path };
     else disks.splice(formerDisks.indexOf(former), 0, former);
   }
@@ -158,7 +165,9 @@ export async function allocateThickDisks({ storage }: Site, def: Vmdef): Promise
     const disk of allDisks(def).filter((disk) => isWritten(disk) && disk.prov === DiskProvisioning.thick)
   ) {
     await storage.layers.allocate(disk.path).catch((error) =>
-      warnings.push(`the space of the thick disk ${disk.path} is not reserved: ${errorMessage(error)}`)
+      warnings.push(
+        `the space of the thick disk ${quoteIfNeeded(disk.path)} is not reserved: ${errorMessage(error)}`,
+      )
     );
   }
   return warnings;

@@ -9,6 +9,7 @@ import type { OpenImage } from "../nbd/images.ts";
 import type { Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import type { Manifest, ReplicaStore } from "./store.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 /** One answer covers a disk in such steps, until it has enough extents or steps. */
 const WINDOW_BYTES = 1 << 30;
@@ -171,7 +172,9 @@ export class Session implements AsyncDisposable {
       const empty = await this.#store.withLayer({ ...disk, files: [], basis: "" });
       this.#suspectPoints();
       await this.#save((one) => one.key === key ? empty : one);
-      const message = `the replica of ${disk.path} cannot be read; the next cycle copies it anew`;
+      const message = `the replica of ${
+        quoteIfNeeded(disk.path)
+      } cannot be read; the next cycle copies it anew`;
       throw new VirtxError("conflict", message, { cause: error });
     }
   }

@@ -20,6 +20,7 @@ import { directoryIn, filePools, type Site } from "../common/site.ts";
 import { requireUpgradedHosts } from "../common/upgrades.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import { userDataIn } from "../../../../domain_xml/user_data.ts";
+import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const MANIFEST = "replica.json";
 const MANIFEST_MAX_BYTES = 16 << 20;
@@ -135,12 +136,17 @@ export class ReplicaStore {
       const file = this.file(pool, name);
       const { physicalMiB } = await inspectImage(this.#site.tree.files, file, "qcow2").catch((error) => {
         if (!(error instanceof VirtxError) || error.kind !== "invalid") throw error;
-        throw new VirtxError("conflict", `a file of the replica of ${path} cannot be used: ${error.message}`);
+        throw new VirtxError(
+          "conflict",
+          `a file of the replica of ${quoteIfNeeded(path)} cannot be used: ${error.message}`,
+        );
       });
       layers.push({ file, format: "qcow2", bytes, physicalMiB });
     }
     const [top, ...bases] = layers;
-    if (top === undefined) throw new VirtxError("conflict", `the replica of ${path} has no file`);
+    if (top === undefined) {
+      throw new VirtxError("conflict", `the replica of ${quoteIfNeeded(path)} has no file`);
+    }
     return { ...top, bases };
   }
 
