@@ -31,7 +31,11 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
     mke2fs -q -t ext4 -d /var/tmp/files /vms/ds/files.raw 16M
     virtx vm create files --memory 64MiB --disk path=/vms/ds/files.raw --net bridge=br0 --custom team=blue`);
   const vmOf = async (name: string) => JSON.parse(await cli.must(`virtx vm get ${name} -o json`));
-  const seed = () => cli.must("strings $(virsh domblklist shop | awk '/sdz|hdz|vdz/ { print $2 }')");
+  const nicsOf = async (name: string) => await cli.must(`virsh domiflist ${(await vmOf(name)).uuid}`);
+  const seed = async () => {
+    const { uuid } = await vmOf("shop");
+    return await cli.must(`strings $(virsh domblklist ${uuid} | awk '/sdz|hdz|vdz/ { print $2 }')`);
+  };
 
   await using browser = await Browser.start();
   const signedIn = async (token: string): Promise<PageJobs> => {
@@ -74,7 +78,7 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
     assert.doesNotMatch(words.join(" "), /s3cret/);
     await button(page, "Shut down").waitFor();
     assert.match(await seed(), /"password":"s3cret #1"/);
-    assert.match(await cli.must("virsh domiflist shop"), / br1 /);
+    assert.match(await nicsOf("shop"), / br1 /);
   });
   const shop = `/ui/vms/${(await vmOf("shop")).uuid}`;
 
@@ -129,7 +133,7 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
   await ui.job("a restored copy of a VM on the hosts' LAN gets a granted network", files, async () => {
     await ui.does("Back up now");
     await ui.does(/^Restore as new/, { "Name of the new VM": "files2", "Network": "blue" }, "team-restore");
-    assert.match(await cli.must("virsh domiflist files2"), / vtx\.blue /);
+    assert.match(await nicsOf("files2"), / vtx\.blue /);
   });
 
   await ui.job("it restores one file", files, async () => {

@@ -30,8 +30,8 @@ Deno.test("grants and disk quotas hold across hosts and versions", async (t) => 
 
   await t.step("apply is refused a bridge, and sees a network that another host's VM was given", async () => {
     await cli.must(`virtx ${create} app --net bridge=br0 && virtx vm export app >app.yaml`);
-    await cli.must(`${team} apply -f app.yaml --yes && virtx vm delete app --storage --now --yes`);
-    assert.match(await errorOf(`${team} apply -f app.yaml --yes`), /bridge=br0 is not given/);
+    await cli.must(`${team} apply app.yaml --yes && virtx vm delete app --storage --now --yes`);
+    assert.match(await errorOf(`${team} apply app.yaml --yes`), /bridge=br0 is not given/);
     await cli.must(`virtx network create one && virtx network create two && virtx ${create} wired --net one`);
     await cluster.agreed();
     assert.equal(await cli.must(`${team} network list -o name`), "one\n");
