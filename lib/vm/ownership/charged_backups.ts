@@ -13,7 +13,7 @@ export class ChargedBackups {
   /** When a deleted VM was last seen to have none, by pool and UUID. */
   readonly #noneAt = new Map<string, number>();
 
-  /** Pools that hang are left out, so that they do not stop the team. @param vmOf undefined if it is deleted */
+  /** Hung pools are left out, so that they do not stop the team. @param vmOf undefined if it is deleted */
   async sizeMiB(
     store: BackupStore,
     scope: VmScope,
