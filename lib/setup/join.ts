@@ -46,11 +46,20 @@ export async function join(
   else if (isMember) report.line(`${plan.name} already belongs to that cluster`);
   else report.line(`Adding ${plan.name} at ${plan.address} to the cluster of ${formatAddress(at)}`);
   const keys = new PendingKeys(PKI_DIRECTORY);
+  const admit = (): Promise<Membership | undefined> =>
+    becomeMember({ token, at, authority, plan, keys }).catch((error) => {
+      // Scripts repeat the join of a member, also with a token that has expired.
+      if (!isMember || !(error instanceof VirtxError)) throw error;
+      report.line(
+        `Warning: ${plan.name} stays a member, but its certificate keeps the old name: ${error.message}`,
+      );
+      return undefined;
+    });
   let hasPeers = true;
   const isStarted = await allOrNothing(report, async (tools) => {
-    if (isMember && !isRenamed) await renewUnit(tools, plan);
+    const membership = isMember && !isRenamed ? undefined : await admit();
+    if (membership === undefined) await renewUnit(tools, plan);
     else {
-      const membership = await becomeMember({ token, at, authority, plan, keys });
       await tools.fault("admitted");
       if (isRenamed) hasPeers = membership.members.length > 1;
       else await removeForeignAuthority(tools, authority);
