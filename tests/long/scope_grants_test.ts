@@ -40,7 +40,9 @@ Deno.test("grants and disk quotas hold across hosts and versions", async (t) => 
   await t.step("a running guest's backups count with what they copy", async () => {
     await cli.must(`echo s3cret | ${team} ${create} db --password-file -`);
     await cli.must("qemu-io -c 'write -P 7 0 30M' /vms/ds/db/disk0.qcow2 && virtx vm start db");
-    await cli.must(`${team} vm backup db`);
+    const backUp = `curl -sSk --fail-with-body --oauth2-bearer $(cat token) -H 'Idempotency-Key: once' \\
+      --json {} https://virt1:8080/vms/$(virtx vm get db -o template={uuid})/backups`;
+    assert.equal(await cli.must(backUp), await cli.must(backUp), "a repeated request makes no second backup");
     const { used } = JSON.parse(await cli.must(`${team} quota -o json`));
     await cli.must(`virtx token update blue --max-disk ${used.disk + 10}MiB`);
     assert.match(
