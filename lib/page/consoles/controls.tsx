@@ -82,7 +82,7 @@ function CdMenu({ vm }: { readonly vm: VmRow }): JSX.Element {
       onOpen={() => setOpenings(openings + 1)}
       onChoice={focusGuest}
     >
-      {!drives && <p aria-busy={!error}>{error ?? "Loading…"}</p>}
+      {openings > 0 && !drives && <p aria-busy={!error}>{error ?? "Loading…"}</p>}
       {drives?.map(({ path }, at) => (
         <div key={at}>
           <p>CD {at + 1}: {fileName(path) || "empty"}</p>
