@@ -62,6 +62,7 @@ export const LAYOUTS: ReadonlyMap<string, Layout> = new Map([
   ["fr", { title: "French (Linux)", keys: FRENCH, dead: "^¨" }],
   ["fr(windows)", { title: "French (Windows)", keys: FRENCH, dead: "^¨`~" }],
   ["de", { title: "German", keys: GERMAN, dead: "^´`" }],
+  ["de(deadtilde)", { title: "German (dead tilde)", keys: GERMAN, dead: "^´`~" }],
   ["de(nodeadkeys)", { title: "German (no dead keys)", keys: GERMAN }],
   ["ch", {
     title: "German (Switzerland)",
