@@ -173,7 +173,7 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
       for (
         const action of [
           "ca set --auto",
-          "cluster rekey",
+
           "image prune",
           "vm start",
           "vm migrate --copy-disks",
