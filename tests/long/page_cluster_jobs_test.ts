@@ -445,7 +445,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       "new token": "Create token",
     };
     for (const [text, title] of Object.entries(wanted)) {
-      await page.getByRole("combobox").fill(text);
+      await page.getByRole("dialog").getByRole("combobox").fill(text);
       await sees(dialog, title);
     }
     await page.keyboard.press("Enter");

@@ -44,7 +44,7 @@ Deno.test("10,000 VMs with 100 changes a second", async (t) => {
     await page.getByRole("link", { name: "Backups" }).click();
     await sees(page, "Listing all backups takes a while");
     await press(page, "Control+k");
-    await page.getByRole("combobox").fill("vm9999 force");
+    await page.getByRole("dialog").getByRole("combobox").fill("vm9999 force");
     await sees(page, "Force off vm9999");
     await press(page, "Escape");
   });

@@ -321,7 +321,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
 
   await step("keys: the palette shows the command, and carries it out", async () => {
     await press(page, "Control+k");
-    await page.getByRole("combobox").fill("pause db");
+    await page.getByRole("dialog").getByRole("combobox").fill("pause db");
     await sees(dialog, "virtx vm pause db1");
     await browser.inspect(page, "palette");
     await press(page, "Enter");

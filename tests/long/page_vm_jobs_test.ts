@@ -280,7 +280,7 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
 
     await cli.must("qemu-img convert -O vmdk /vms/ds/old/a.qcow2 a.vmdk");
     await page.keyboard.press("Control+k");
-    await page.getByRole("combobox").fill("import ova");
+    await page.getByRole("dialog").getByRole("combobox").fill("import ova");
     await page.keyboard.press("Enter");
     await ui.submit({ File: await download("a.vmdk"), "Name of the image": "legacy" });
     await field("Disk").fill("2 MiB");
