@@ -12,7 +12,7 @@ export const WALK_LENGTH = "tests/support/walk_length.ts";
 const SETUP_SECONDS = 60;
 
 /** Other files that cost more only run in full, before a release. */
-const CPU_SECONDS_MAX = 280;
+const CPU_SECONDS_MAX = 250;
 
 export interface Rotation {
   readonly files: readonly string[];
