@@ -48,6 +48,7 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
 /** Reads all that an operation needs from its request. @throws VirtxError invalid */
 export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   { request, exchange, bytes, ...parsed }: Input<Query, Body>,
+  backsUp: boolean = false,
 ): TrackedInput<Query, Body> {
   const { headers, method, url } = request;
   const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
@@ -68,10 +69,19 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
       request: { url },
       wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,
       preference: readPreference(headers),
-      idempotency: key === undefined ? undefined : { key, fingerprint: fingerprintOf(method, url, bytes) },
+      idempotency: key === undefined ? undefined : {
+        key,
+        fingerprint: fingerprintOf(method, url, backsUp ? withoutQuota(parsed.body, bytes) : bytes),
+      },
       begun: (id) => void (exchange.tracked = id),
     },
   };
+}
+
+/** A repeated request for a backup is the same, although less of the sender's quota is left by then. */
+function withoutQuota(body: unknown, bytes: Uint8Array): Uint8Array {
+  const { quota, ...wanted } = Object(body);
+  return quota === undefined ? bytes : new TextEncoder().encode(JSON.stringify(wanted));
 }
 
 function fingerprintOf(method: string, url: string, body: Uint8Array): string {

@@ -328,16 +328,12 @@ export function addBackupOperations(
     timeoutClass: "storage",
     failures: [...common.failures, "refused", "cancelled"],
     dryRun: async ({ uuid, body }) => (await service.backups()).checkTake(uuid, body),
-  }, (input) => {
-    const { quota, ...wanted } = input.body;
-    // A request that is repeated with its idempotency key is the same, though less of the quota is left.
-    const bytes = quota === undefined ? input.bytes : new TextEncoder().encode(JSON.stringify(wanted));
-    return tracking.answer({ ...input, bytes }, {
+  }, (input) =>
+    tracking.answer(input, {
       run: async (uuid, control) => await (await service.backups()).take(uuid, input.body, control),
       needsStorage: true,
       answer: (backup) => respondJson(201, backup),
-    });
-  });
+    }));
 
   endpoints.add({
     ...common,
