@@ -13,7 +13,7 @@ export function lacksLeases(): boolean {
   return isLacking;
 }
 
-/** Keeps {@link lacksLeases} up to date. A cluster that has leases is asked once, as its answer may be long. */
+/** Keeps {@link lacksLeases} up to date. A cluster with leases is asked once, as its answer may be long. */
 export function useLeaseCheck(isNeeded: boolean = true): void {
   useEffect(() => {
     if (!isNeeded) return;

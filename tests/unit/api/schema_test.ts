@@ -56,7 +56,10 @@ const SAME: readonly true[] = [
     WithoutStep<typeof VmDeleteOptionsSchema, "stop">,
     Omit<model.VmDeleteOptions, "hasMoved" | "alsoDisks" | "untilEmptied">
   >,
-  true satisfies Same<z.input<typeof VmBootOptionsSchema>, Omit<model.VmBootOptions, "hasQuota">>,
+  true satisfies Same<
+    z.input<typeof VmBootOptionsSchema>,
+    Omit<model.VmBootOptions, "hasQuota" | "hasGrant">
+  >,
   true satisfies Same<z.input<typeof VmShutdownOptionsSchema>, Omit<model.StopOptions, "deadline">>,
   true satisfies Same<
     WithoutStep<typeof VmMigrateOptionsSchema, "start">,
