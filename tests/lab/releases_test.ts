@@ -5,7 +5,7 @@ import type { VmListItem } from "../../lib/model/api.gen.ts";
 import { COMPAT_VERSIONS } from "../../lib/model/compat.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { SUCCEEDING_TODAY } from "../support/releases/day_lines.ts";
+import { LIFTED_REFUSALS, SUCCEEDING_TODAY } from "../support/releases/day_lines.ts";
 import { FIRST_RELEASE, isSince, RECORDINGS, recordings } from "../support/releases/recordings.ts";
 import { covers, deskOf, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
 import { lostValues } from "../support/releases/shape.ts";
@@ -109,7 +109,8 @@ for (const [release, recorded] of recordings<readonly Exchange[]>("day.json")) {
   testDay(release, today, "none");
 }
 
-function testDay(release: string, day: readonly Exchange[], compat: string): void {
+function testDay(release: string, recorded: readonly Exchange[], compat: string): void {
+  const day = recorded.map((call) => LIFTED_REFUSALS.includes(call.line) ? { ...call, code: 0 } : call);
   Deno.test(`a scoped token and a script of ${release} get their results with --compat ${compat}`, async () => {
     await using lab = await TestLab.up({ hosts: 1, certified: true });
     await using cluster = await LabCluster.start(lab, { args: ["--compat", compat] });

@@ -80,3 +80,6 @@ ${signIn("here", "--role operator --host virt1")} && VIRTX_COMPAT=none virtx app
 export const HARMLESS_LINES: readonly string[] = [
   `VIRTX_COMPAT=none virtx vm create --name keyless ${SMALL} --disk size=1MiB --ssh-key empty.pub --dry-run -q`,
 ];
+
+/** Needless refusals that are lifted, whatever the switch. A backup now counts towards a disk quota. */
+export const LIFTED_REFUSALS: readonly string[] = [`${TEAM} vm backup team-web -q`];
