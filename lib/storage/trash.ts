@@ -429,7 +429,8 @@ export class Trash {
     const entries = await this.#entries.all();
     await this.#claims.giveBack();
     await this.#sweep(entries);
-    if (entries.length === 0) return this.#report([]);
+    // Reading the storage's clock writes a file, so it is only asked to confirm an expiry.
+    if (!entries.some(({ info }) => info && info.until <= this.#o.clock())) return this.#report(entries);
     const now = Math.min(await this.#entries.now(), this.#o.clock());
     for (const { id, info, busy, files } of entries) {
       const isExpired = info !== undefined && info.until <= now && !busy;

@@ -424,6 +424,17 @@ Deno.test("expired entries are removed, others stay, and without a grace period 
   assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [never]);
 });
 
+Deno.test("tidying writes nothing while no entry has expired", async () => {
+  await using shared = await SharedStorage.create();
+  const storage = shared.storage();
+  await make(shared, "old", OS);
+  await storage.files.discard(await decide(storage, [OS]));
+  const trash = shared.at("/vms/ds/.virtxd/trash");
+  await Deno.utime(trash, 1, 1);
+  await storage.trash.tidy();
+  assert.equal((await Deno.stat(trash)).mtime?.getTime(), 1_000);
+});
+
 Deno.test("a clock that jumps does not empty the trash, neither the storage's nor a host's", async () => {
   await using shared = await SharedStorage.create();
   const [ahead, behind] = [2 * DAY_MS, -2 * DAY_MS].map((ms) =>
