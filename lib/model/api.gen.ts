@@ -458,7 +458,7 @@ export interface TokenUpdateOptionsScopeCustom { readonly name: string; readonly
 export interface TokenUpdateOptionsScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
 export interface TrackedOperation { readonly id: string; readonly op: string; readonly vm: string; readonly host: string; readonly state: "running" | "completed" | "failed" | "cancelled"; readonly started: number; readonly ended: number; readonly by?: string | undefined; readonly vmname?: string | undefined; readonly action?: string | undefined; readonly error?: Problem | undefined; readonly result?: unknown | undefined; readonly warning?: string | undefined; readonly progress?: OperationProgress | undefined }
 export interface TrashList { readonly hours: number; readonly items: readonly TrashedVm[] }
-export interface TrashRestoreOptions { readonly host?: string | undefined; readonly name?: string | undefined }
+export interface TrashRestoreOptions { readonly host?: string | undefined; readonly name?: string | undefined; readonly remove_nets?: readonly string[] | undefined }
 export interface TrashUndo { readonly vm: string; readonly disks: readonly TrashUndoDisk[]; readonly state: readonly ("variables" | "tpm")[]; readonly entry: string; readonly warnings: readonly string[] }
 export interface TrashUndoDisk { readonly id: string; readonly present: string; readonly earlier: string }
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }

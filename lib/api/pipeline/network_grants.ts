@@ -47,6 +47,26 @@ export class NetworkGrants {
     await this.#checkTags(user, def, before);
   }
 
+  /** Like {@link check}. A VM in the trash cannot be edited, so the refusal says which NICs to leave out. */
+  async checkUndeleted(user: User, def: Vmdef): Promise<void> {
+    await this.check(user, { ...def, nets: [] });
+    const allowed: Net[] = [];
+    let refusal: VirtxError | undefined;
+    for (const net of def.nets) {
+      try {
+        await this.check(user, { ...def, nets: [...allowed, net] });
+        allowed.push(net);
+      } catch (error) {
+        if (!(error instanceof VirtxError) || error.kind !== "denied") throw error;
+        refusal ??= error;
+      }
+    }
+    if (refusal === undefined) return;
+    const [reason] = refusal.message.split("; ");
+    const removals = def.nets.filter((net) => !allowed.includes(net)).map(({ mac }) => `--remove-net ${mac}`);
+    throw new VirtxError("denied", `${reason}; ask an administrator, or use ${removals.join(" ")}`);
+  }
+
   /** The managed networks that a user may use, and the other grants. Those of the scope come first. */
   async usable(user: User): Promise<readonly string[]> {
     const managed = await this.#ask((networks) => networks.usableBy(user)) ?? [];

@@ -148,6 +148,8 @@ export interface TrashRequest {
   readonly trash: string;
   /** Another name for the deleted VM. */
   readonly name?: string | undefined;
+  /** The MAC addresses of NICs that it leaves behind. */
+  readonly removedNics?: readonly string[] | undefined;
   /** Whether an existing VM gets the entry's disks. */
   readonly isUndo?: boolean;
 }

@@ -47,6 +47,7 @@ import {
 import { inOva, isEnvironmentFile, isImportedCd, isImportedFile } from "../../model/storage/ova.ts";
 import { uploadsOf } from "../../storage/images/uploads.ts";
 import type { NetworkGrants } from "./network_grants.ts";
+import { withoutNics } from "../../model/definition/without_nics.ts";
 
 /** Dependencies of {@link TokenGuard}. */
 export interface TokenGuardOptions
@@ -307,7 +308,7 @@ export class TokenGuard {
   async #checkTrash(
     user: User,
     scope: VmScope,
-    { trash, name, isUndo }: TrashRequest,
+    { trash, name, removedNics, isUndo }: TrashRequest,
     host: string,
   ): Promise<DefinedVm | undefined> {
     const entry = await this.#ask((data) => data.trashed(trash));
@@ -327,7 +328,7 @@ export class TokenGuard {
     if (entry?.def === undefined) return undefined;
     if (name !== undefined) this.#own(scope, { ...entry.def, name, host });
     await this.#checkImages(user, allDisks(entry.def));
-    await this.#o.grants.check(user, entry.def);
+    await this.#o.grants.checkUndeleted(user, withoutNics(entry.def, removedNics));
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);

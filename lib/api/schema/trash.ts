@@ -68,6 +68,9 @@ export const TrashRestoreOptionsSchema = z.strictObject({
     "Another name for a deleted VM, after which its files get new paths. If a VM has its UUID, it also gets a " +
       "new UUID and new MAC addresses",
   ).optional(),
+  remove_nets: z.array(z.string().max(17)).optional().openapi({
+    description: "MAC addresses of NICs to leave out, such as those on networks that a team was not granted",
+  }),
 }).openapi("TrashRestoreOptions");
 
 export const RestoredVmSchema = z.object({

@@ -46,6 +46,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
         value: "<name>",
         summary: "Give a deleted VM this name and new paths; also a new UUID, if a VM has its own",
       },
+      { name: "remove-net", value: "<mac>", repeat: true, summary: "Leave out this NIC of a deleted VM" },
       { name: "files-only", summary: "Do not undo a restore in place, only bring its old disk files back" },
       { name: "dry-run", summary: "Only check it, and name each disk that an undo would replace" },
       YES_FLAG,

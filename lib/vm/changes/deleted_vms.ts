@@ -31,7 +31,7 @@ import type { LinkedClones } from "../ownership/linked_clones.ts";
 import type { Creations } from "./creations.ts";
 import { deletedState } from "./deleted_state.ts";
 import { Generations } from "./generations.ts";
-import { pathsForName, renamedXml, type Renaming } from "./undeleted_vm.ts";
+import { pathsForName, renamedXml, type Renaming, xmlWithoutNics } from "./undeleted_vm.ts";
 import type { UndoOptions } from "./undo.ts";
 import { hasLocalVariables } from "./variables.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
@@ -237,15 +237,22 @@ export class DeletedVms implements TrashUseCases {
   }
 
   /** Decides under which UUID and paths an entry comes back. @throws VirtxError invalid, duplicate */
-  async #plan({ id }: TrashEntry, info: TrashInfo, { name }: UndeleteOptions): Promise<UndeletePlan> {
+  async #plan(
+    { id }: TrashEntry,
+    info: TrashInfo,
+    { name, remove_nets: macs = [] }: UndeleteOptions,
+  ): Promise<UndeletePlan> {
     const { inventory, storage, context } = this.#o;
-    const asItWas = { stored: info, uuid: info.vm, target: undefined, edited: (xml: string) => xml };
+    const trimmed = (xml: string): string => xmlWithoutNics(xml, macs, context);
+    const asItWas = { stored: info, uuid: info.vm, target: undefined, edited: trimmed };
     if (info.xml === undefined) {
-      if (name === undefined) return asItWas;
-      throw new VirtxError("invalid", `Trash entry ${id} is not a deleted VM, so it cannot be given a name`);
+      if (name === undefined && macs.length === 0) return asItWas;
+      const why = name === undefined ? "has no NICs" : "cannot be given a name";
+      throw new VirtxError("invalid", `Trash entry ${id} is not a deleted VM, so it ${why}`);
     }
     const exists = await this.#hostOf(info.vm) !== undefined;
     const { xml: saved } = info;
+    trimmed(saved); // refuses an unknown NIC before any file moves
     const reserved = (uuid: string, edited: UndeletePlan["edited"]) =>
       this.#o.remoteVms.obstacles(uuid, () => ({ def: showDomain(uuid, edited(saved)).def }));
     const verb = `restore VM "${info.name}"`;
@@ -266,7 +273,7 @@ export class DeletedVms implements TrashUseCases {
       .filter((path) => !(path in paths));
     const passedOn = kept.length === 0 ? [] : [...(await this.#o.users(kept)).keys()];
     const renamed = (newUuid?: string) => (xml: string) =>
-      renamedXml(xml, { name, paths, newUuid, context, passedOn });
+      renamedXml(trimmed(xml), { name, paths, newUuid, context, passedOn });
     const isCopy = exists || (await reserved(info.vm, renamed())).length > 0;
     const newUuid = isCopy ? crypto.randomUUID() : undefined;
     if (newUuid) requireNone(await reserved(newUuid, renamed(newUuid)), verb);

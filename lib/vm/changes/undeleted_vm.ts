@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What a deleted VM becomes when it leaves the trash under another name. */
+/** What a deleted VM becomes when it leaves the trash under another name, or with fewer NICs. */
 import type { DomainContext } from "../../domain_xml/context.ts";
 import { cloneXml } from "../../domain_xml/copies/clone.ts";
 import { withMovedDisks } from "../../domain_xml/copies/moved_disks.ts";
@@ -19,6 +19,7 @@ import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { volumeName } from "../../model/storage/volume.ts";
 import { pathOf, splitName } from "../../storage/location.ts";
 import type { TrashedFile, TrashInfo } from "../../storage/trash_info.ts";
+import { withoutNics } from "../../model/definition/without_nics.ts";
 
 type Paths = Readonly<Record<string, string>>;
 
@@ -85,4 +86,11 @@ export function renamedXml(xml: string, { name, paths, newUuid, context, passedO
     context(def.firmware),
   );
   return withMovedDisks(edited, readTree(xml), paths);
+}
+
+/** See {@link withoutNics}. */
+export function xmlWithoutNics(xml: string, macs: readonly string[], context: Renaming["context"]): string {
+  if (macs.length === 0) return xml;
+  const { def } = parseDomainXml(xml);
+  return editDomainXml(xml, withRemovedSettings(withoutNics(def, macs), def), context(def.firmware));
 }

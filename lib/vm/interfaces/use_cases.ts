@@ -337,6 +337,8 @@ export interface IscsiSessionUseCases {
 export interface UndeleteOptions {
   /** Another name for a deleted VM, after which its files get new paths. */
   readonly name?: string | undefined;
+  /** The MAC addresses of NICs that it leaves behind. */
+  readonly remove_nets?: readonly string[] | undefined;
 }
 
 /**

@@ -54,13 +54,13 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     answers: { 200: { description: "The entry is restored", schema: RestoredVmSchema } },
     at: ({ body }) => body.host,
     namedHost: ({ body }) => body.host,
-    data: ({ uuid, body }) => ({ trash: uuid, name: body.name }),
+    data: ({ uuid, body }) => ({ trash: uuid, name: body.name, removedNics: body.remove_nets }),
     failures: ["not_found", "conflict", "refused", "storage", "unavailable", "timeout"],
-    dryRun: ({ uuid, body: { name } }) => trash.checkRestore(uuid, { name }),
-  }, async ({ uuid, body: { name } }) => {
+    dryRun: ({ uuid, body }) => trash.checkRestore(uuid, body),
+  }, async ({ uuid, body }) => {
     return respondJson(
       200,
-      await endpoints.onStorage(`restore ${uuid}`, () => trash.restore(uuid, { name })),
+      await endpoints.onStorage(`restore ${uuid}`, () => trash.restore(uuid, body)),
     );
   });
 

@@ -2,7 +2,7 @@
 import type { Cluster } from "../../../client/cluster.ts";
 import type { Named } from "../../../client/resolve.ts";
 import { requestFor } from "../../../client/routes.ts";
-import type { RestoredVm, TrashedVm, TrashUndo } from "../../../model/api.gen.ts";
+import type { RestoredVm, TrashedVm, TrashRestoreOptions, TrashUndo } from "../../../model/api.gen.ts";
 import { HostState } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { canUndo, swapWords, undoCommand } from "../../../model/storage/trash.ts";
@@ -31,8 +31,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { items } = await cluster.call("GET /trash");
   const vms = await selectTrash(cluster, input.words("entry"), items, { isRestore: true });
   const name = input.string("name");
-  if (name !== undefined && (vms.length > 1 || !vms[0]?.definition)) {
-    throw new VirtxError("invalid", "--name needs one entry, which is a deleted VM");
+  const macs = input.strings("remove-net");
+  const remove_nets = macs.length > 0 ? macs : undefined;
+  if ((name ?? remove_nets) !== undefined && (vms.length > 1 || !vms[0]?.definition)) {
+    throw new VirtxError(
+      "invalid",
+      `${remove_nets ? "--remove-net" : "--name"} needs one entry, which is a deleted VM`,
+    );
   }
   const undone = vms.filter((entry) => isUndone(context, input, entry));
   const isDryRun = input.flag("dry-run");
@@ -46,7 +51,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       (signal) =>
         undone.includes(vm)
           ? repeatWhileBusy(context, () => undo(cluster, vm, isDryRun, signal))
-          : restore(cluster, vm, { host, name }, isDryRun, signal),
+          : restore(cluster, vm, { host, name, remove_nets }, isDryRun, signal),
     );
     return { vm, ...result, operation: undefined, state: "completed" };
   });
@@ -97,7 +102,7 @@ function undoWords(done: TrashUndo, isDryRun: boolean): string {
 async function restore(
   cluster: Cluster,
   entry: Entry,
-  body: { readonly host: string; readonly name: string | undefined },
+  body: TrashRestoreOptions,
   isDryRun: boolean,
   signal: AbortSignal,
 ): Promise<Result> {
@@ -117,8 +122,11 @@ async function restore(
       details: { vmuuid: restored.vm || entry.vm, files: restored.files },
     };
   } catch (error) {
-    if (!(error instanceof VirtxError) || !error.issues.some(({ field }) => field === "name")) throw error;
-    throw new VirtxError("invalid", "--name needs a host that is upgraded; choose one with --host", {
+    const unknown = error instanceof VirtxError &&
+      error.issues.find(({ field }) => field === "name" || field === "remove_nets");
+    if (!unknown) throw error;
+    const flag = unknown.field === "name" ? "--name" : "--remove-net";
+    throw new VirtxError("invalid", `${flag} needs a host that is upgraded; choose one with --host`, {
       cause: error,
     });
   }

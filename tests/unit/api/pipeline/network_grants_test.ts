@@ -124,6 +124,30 @@ Deno.test("a team uses what it is granted", async (t) => {
     await refused(`POST ${vm}/backups/restore`, { backup });
   });
 
+  await t.step("a deleted VM comes back without the NICs that were not granted", async () => {
+    await admin.does("POST /networks/foreign", {});
+    for (const name of [undefined, "blue4"]) {
+      const { vmdef } = defined(`blue3${name ?? ""}`, "foreign", "own", "network=default");
+      const boot_order = ["net0", "net1", "disk0"];
+      const uuid: string = await admin.does("POST /vms", { vmdef: { ...vmdef, boot_order } });
+      const vm = `/vms/${uuid}`;
+      const [first, own, last] = (await admin.does(`GET ${vm}`)).def.nets;
+      await blue.does(`POST ${vm}/snapshots`, { name: "before" });
+      await blue.does(`DELETE ${vm}`, { deletestorage: true });
+      const restore = `POST /trash/${(await blue.does(`GET /trash?vm=${uuid}`)).items[0].id}/restore`;
+      await refused(restore, { name }, new RegExp(`use --remove-net ${first.mac} --remove-net ${last.mac}"`));
+      await refused(restore, { name, remove_nets: [first.mac] });
+      await refused(restore, { name, remove_nets: ["eth0"] }, /has no NIC with/, admin);
+      await blue.does(restore, { name, remove_nets: [first.mac, last.mac.toUpperCase()] });
+      const { def } = await admin.does(`GET ${vm}`);
+      assert.deepEqual([def.nets, def.boot_order], [[own], ["net0", "disk0"]]);
+      await refused(`POST ${vm}/snapshots/revert`, { name: "before", definition: true });
+      await blue.does(`POST ${vm}/snapshots/revert`, { name: "before" });
+      await blue.does(`DELETE ${vm}`, { deletestorage: true, now: true });
+    }
+    await admin.does("DELETE /networks/foreign");
+  });
+
   await t.step("a tag leads into no other firewall group", async () => {
     const tagOf = { granted: "role=app", secret: "role=ops", base: "team=teal" };
     for (const [group, tag] of Object.entries(tagOf)) {
