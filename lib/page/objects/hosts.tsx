@@ -9,6 +9,7 @@ import type { Offer } from "../parts/list.tsx";
 import { confirmed, showSecret } from "./common.tsx";
 import { changed, itemsOf, parsed } from "./values.ts";
 import { overcommitOf, reserveOf } from "../../cli/changes/memory_limits.ts";
+import { flags } from "../parts/flags.ts";
 
 export const ADD_HOST: Offer = confirmed("Add host", "to the cluster", {
   call: call("POST /cluster/invitations", {}),
@@ -24,19 +25,23 @@ export const ADD_HOST: Offer = confirmed("Add host", "to the cluster", {
 });
 
 export function hostOffers(host: HostRow): readonly Offer[] {
-  const { uuid, name, cstate } = host;
-  return [
-    { label: "Edit settings", may: "admin", run: () => edit(host) },
-    confirmed("Remove", `host ${name}`, {
-      may: cstate !== HostState.active && "admin",
-      confirmWith: name,
-      call: call("DELETE /hosts/{uuid}", { uuid }),
-      words: ["host", "remove", name],
-      effects: ["Its certificate is revoked, so it has to join again. Nothing is deleted on the storage."],
-      done: `${name} was removed.`,
-      after: () => go("/ui/hosts"),
-    }),
-  ];
+  return [{ label: "Edit settings", may: "admin", run: () => edit(host) }, hostRemoval(host, false)];
+}
+
+/** @param force also if VMs are registered there */
+export function hostRemoval({ uuid, name, cstate }: HostRow, force: boolean): Offer {
+  return confirmed("Remove", `host ${name}${force ? " with its VMs" : ""}`, {
+    may: cstate !== HostState.active && "admin",
+    confirmWith: name,
+    call: call("DELETE /hosts/{uuid}", { uuid, query: { force: force || undefined } }),
+    words: ["host", "remove", name, ...flags({ force })],
+    effects: [
+      force && "Its VMs disappear from all lists, even if they still run there.",
+      "Its certificate is revoked, so it has to join again. Nothing is deleted on the storage.",
+    ],
+    done: `${name} was removed.`,
+    after: () => go("/ui/hosts"),
+  });
 }
 
 async function edit({ uuid, name }: HostRow): Promise<void> {

@@ -9,7 +9,7 @@ import { ask } from "../live/api.ts";
 import { go } from "../live/location.ts";
 import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
-import { ADD_HOST, hostOffers } from "../objects/hosts.tsx";
+import { ADD_HOST, hostOffers, hostRemoval } from "../objects/hosts.tsx";
 import { UPLOAD_IMAGE } from "../objects/images.tsx";
 import { ISCSI } from "../objects/luns.tsx";
 import { OFFER_FILES } from "../objects/offers.tsx";
@@ -56,7 +56,7 @@ export const CORE_CONTROLS: RemedyControls = {
   ),
   "host remove": onHost(
     "Remove host",
-    hostButton("Remove"),
+    (host, { words }) => hostRemoval(host, words.includes("--force")).run(),
     ({ cstate }) => cstate === HostState.active && "it is still active",
   ),
   "host resume": onHost("Exit maintenance", (host) => showMaintenance(host, true), isSilent),
