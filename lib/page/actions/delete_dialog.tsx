@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { nameList } from "../../cli/output/human.ts";
 import { allDisks, outlivesVm, ownsStorage } from "../../model/vm.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
-import { ask } from "../live/api.ts";
+import { ask, messageOf } from "../live/api.ts";
 import { call } from "../live/calls.ts";
 import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
@@ -19,23 +19,31 @@ import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { Advice } from "../parts/advice.tsx";
 import { flags } from "../parts/flags.ts";
+import { isLasting } from "../live/refusals.ts";
 
 /** For VMs on more hosts, the host that serves the page answers for all. */
 const HOSTS_ASKED_MAX = 16;
 
-const DRY_RUNS_MAX = 50;
+const DRY_RUNS_MAX = 200;
 const DRY_RUNS_AT_ONCE = 3;
 
 /** How long deleted disks can be restored, or why they may not be. */
 type Safety = { readonly hours: number; readonly loss?: undefined } | { readonly loss: string };
 
+/** What the dry runs for several VMs have found. */
+interface Findings {
+  /** Those that are certain to be refused. */
+  readonly skipped: readonly VmRow[];
+  readonly notes: readonly string[];
+}
+
 /** Deletes VMs, by default into the trash. If disks would be lost, the user has to type the name. */
-export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.Element {
+export function DeleteDialog({ vms: selected }: { readonly vms: readonly VmRow[] }): JSX.Element {
   const [wantsDisks, setWantsDisks] = useState(true);
   const [skipsTrash, setSkipsTrash] = useState(false);
   const [typed, setTyped] = useState("");
   const [isSubmitted, setSubmitted] = useState(false);
-  const only = vms.length === 1 ? vms[0]?.uuid : undefined;
+  const only = selected.length === 1 ? selected[0]?.uuid : undefined;
   const { value } = useJson("GET /vms/{uuid}", only ? { uuid: only } : undefined);
   const disks = value &&
     allDisks(value.def).filter((disk) => ownsStorage(disk) && !disk.readonly && !outlivesVm(disk));
@@ -47,18 +55,25 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
     only && [only, body],
     async (signal) => await call("DELETE /vms/{uuid}", { uuid: only ?? "", body }).check?.(signal),
   );
-  const losses = useAnswer(
-    only ? undefined : [vms.map(({ uuid }) => uuid), body],
-    (signal) => lossesOf(vms, body, signal),
-  );
-  const trash = useAnswer(vms.map(({ uuid }) => uuid), (signal) => safetyOf(vms, signal)).value;
-  const safety: Safety | undefined = now ? { loss: "The disks are deleted permanently." } : trash;
+  const uuids = selected.map(({ uuid }) => uuid);
+  const findings =
+    useAnswer(only ? undefined : [uuids, body], (signal) => findingsOf(selected, body, signal)).value;
+  const deletable = selected.filter((vm) => !findings?.skipped.some(({ uuid }) => uuid === vm.uuid));
+  const vms = deletable.length > 0 ? deletable : selected;
+  const trash = useAnswer(vms.map(({ uuid }) => uuid), (signal) => safetyOf(vms, signal));
+  const safety: Safety | undefined = now
+    ? { loss: "The disks are deleted permanently." }
+    : trash.isOutdated
+    ? undefined
+    : trash.value;
   const names = namesOf(vms);
-  const its = `${only ? "its" : "their"} ${
+  const isOne = vms.length === 1;
+  const its = `${isOne ? "its" : "their"} ${
     disks?.length === 1 ? "disk" : `${disks?.length ?? ""} disks`.trim()
   }`;
   const needsName = withDisks && safety?.loss !== undefined;
-  const isReady = !value?.def.deletion_protection && (!needsName || typed.trim() === names);
+  const isReady = deletable.length > 0 && !value?.def.deletion_protection &&
+    (!needsName || typed.trim() === names);
   const isKnown = !withDisks || safety !== undefined;
   // A quick Enter waits until it is known whether the disks would be lost.
   useEffect(() => {
@@ -83,9 +98,9 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
         {withDisks && disks && <ul class="paths">{disks.map(({ path }) => <li key={path}>{path}</li>)}</ul>}
         <p aria-busy={!isKnown}>
           {!withDisks
-            ? `${only ? "The VM" : "The VMs"} cannot be restored. Disks stay in their pools, as orphans.`
+            ? `${isOne ? "The VM" : "The VMs"} cannot be restored. Disks stay in their pools, as orphans.`
             : safety && safety.loss === undefined &&
-              `You can restore ${only ? "the VM" : "the VMs"} from the trash for ${safety.hours} hours, ` +
+              `You can restore ${isOne ? "the VM" : "the VMs"} from the trash for ${safety.hours} hours, ` +
                 "unless a new disk needs the space."}
         </p>
         {kept.map(({ path, label }) => <p key={path}>Disk “{label}” is kept for the next VM: {path}</p>)}
@@ -94,11 +109,11 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
             <Advice text={dryRun.error} vm={only ?? ""} />
           </Note>
         )}
-        {(now || dryRun.error?.includes("--now")) && (
+        {(now || [dryRun.error, ...findings?.notes ?? []].some((text) => text?.includes("--now"))) && (
           <Check value={skipsTrash} set={setSkipsTrash}>Skip the trash</Check>
         )}
         {dryRun.value?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
-        {losses.value?.map((text) => <Note key={text} tone="warn">{text}</Note>)}
+        {findings?.notes.map((text) => <Note key={text} tone="warn">{text}</Note>)}
         {needsName && (
           <>
             <Note tone="warn">{safety.loss}</Note>
@@ -117,21 +132,34 @@ export function DeleteDialog({ vms }: { readonly vms: readonly VmRow[] }): JSX.E
   );
 }
 
-/** The warnings of the dry runs for several VMs. A refusal is reported when it happens. */
-async function lossesOf(
+async function findingsOf(
   vms: readonly VmRow[],
   body: { readonly deletestorage: boolean },
   signal: AbortSignal,
-): Promise<readonly string[]> {
-  const asked = vms.slice(0, DRY_RUNS_MAX).map(({ uuid, name }) => ({ uuid, name, warning: "" }));
+): Promise<Findings> {
+  const asked = vms.slice(0, DRY_RUNS_MAX).map((vm) => ({
+    ...vm,
+    warning: "",
+    refusal: undefined as unknown,
+  }));
   await forEachConcurrently(DRY_RUNS_AT_ONCE, asked, async (vm) => {
-    const warnings = await call("DELETE /vms/{uuid}", { uuid: vm.uuid, body }).check?.(signal).catch(
-      () => [],
-    );
-    vm.warning = warnings?.join("; ") ?? "";
+    try {
+      const warnings = await call("DELETE /vms/{uuid}", { uuid: vm.uuid, body }).check?.(signal);
+      vm.warning = warnings?.join("; ") ?? "";
+    } catch (refusal) {
+      vm.refusal = refusal;
+    }
   });
-  const rest = `Only the first ${DRY_RUNS_MAX} VMs were checked for jobs, forwards and high availability.`;
-  return [...groupedWarnings(asked), ...vms.length > DRY_RUNS_MAX ? [rest] : []];
+  const skipped = asked.filter(({ refusal }) => isLasting(refusal));
+  const doubtful = asked.filter(({ refusal }) => refusal && !isLasting(refusal));
+  const notes = [
+    skipped[0] && `${messageOf(skipped[0].refusal)}. Skipped: ${nameList(skipped)}.`,
+    doubtful[0] && `${messageOf(doubtful[0].refusal)}. This may fail for ${nameList(doubtful)}.`,
+    ...groupedWarnings(asked),
+    vms.length > DRY_RUNS_MAX &&
+    `Only the first ${DRY_RUNS_MAX} VMs were checked for protection, jobs, forwards and high availability.`,
+  ];
+  return { skipped, notes: notes.filter((note) => typeof note === "string") };
 }
 
 /** Asks the VMs' own hosts, since each has its own `trash-hours`. */

@@ -5,7 +5,7 @@ import { withLatestNames } from "../../client/stored_names.ts";
 import type { TrashedVm } from "../../model/api.gen.ts";
 import { canUndo, stateWords, swapWords, trashKindWords, UNTIL_EMPTIED } from "../../model/storage/trash.ts";
 import { useAnswer } from "../live/answers.ts";
-import { ask } from "../live/api.ts";
+import { ask, messageOf } from "../live/api.ts";
 import { call, useListed } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
 import { Ago } from "../parts/basics.tsx";
@@ -18,9 +18,18 @@ import { capitalised } from "../parts/states.tsx";
 import { confirmed, dateText, twoLines } from "./common.tsx";
 import { repeatedWhileBusy } from "./busy_vm.ts";
 import { advised } from "../parts/advice.tsx";
+import { DELETED, useAbsence } from "../live/absences.ts";
+import { useProtection } from "../live/protection.ts";
 
 export function Trash(): JSX.Element {
   const { value, error } = useListed("GET /trash", {});
+  const absence = useAbsence();
+  const hasProtection = useProtection(value);
+  const whyNoUndo = (entry: TrashedVm): string | false => {
+    if (!canUndo(entry)) return false;
+    if (!cluster.vms.has(entry.vm)) return "No undo: its VM is gone";
+    return entry.files.length > 0 && hasProtection(entry.vm) && "No undo: its VM has deletion protection";
+  };
   const emptyAll = confirmed("Empty trash", "permanently", {
     may: !!value?.items.length && "admin",
     confirmWith: "empty",
@@ -42,7 +51,7 @@ export function Trash(): JSX.Element {
       id={({ id }) => id}
       empty="The trash is empty."
       columns={[
-        ["Name", ({ name, damage }) => twoLines(name, advised(damage))],
+        ["Name", (entry) => twoLines(entry.name, advised(entry.damage) || whyNoUndo(entry))],
         ["Contents", (entry) => twoLines(capitalised(trashKindWords(entry)), contentsOf(entry))],
         ["Size", ({ size }) => amount(size)],
         ["Deleted", ({ deleted }) => <Ago time={deleted} />],
@@ -51,11 +60,15 @@ export function Trash(): JSX.Element {
       actions={[emptyAll]}
       rowActions={(entry) =>
         entry.busy ? [] : [
-          ...canUndo(entry) ? [{ label: "Undo", may: mayRestore(entry), run: () => undo(entry) }] : [],
+          {
+            label: "Undo",
+            may: canUndo(entry) && mayRestore(entry) && !whyNoUndo(entry),
+            run: () => undo(entry),
+          },
           {
             label: canUndo(entry) ? "Restore files" : "Restore",
             may: entry.files.length > 0 && mayRestore(entry),
-            run: () => restore(entry),
+            run: () => restore(entry, !cluster.vms.has(entry.vm) && absence(entry.vm) !== DELETED),
           },
           confirmed("Delete", `${entry.name} permanently`, {
             confirmWith: entry.name,
@@ -85,19 +98,46 @@ function mayRestore(entry: TrashedVm): boolean {
   return cluster.mayRestore(entry.vm, { ...entry, custom: entry.custom ?? [] });
 }
 
-function restore(entry: TrashedVm): void {
+/** The MAC addresses of the NICs that the user may not bring back. The refusal of a dry run names them. */
+async function deniedNics({ id, definition }: TrashedVm, host: string): Promise<readonly string[]> {
+  if (!definition || !cluster.link.user?.scope) return [];
+  const { check } = call("POST /trash/{uuid}/restore", { uuid: id, body: { host } });
+  const refusal = await check?.(new AbortController().signal).then(() => "", messageOf);
+  return refusal?.match(/(?<=--remove-net )[\da-f:]{17}/g) ?? [];
+}
+
+async function restore(entry: TrashedVm, isAtRemote: boolean): Promise<void> {
   const { id, name, host: last, definition } = entry;
   const options = hostChoices();
+  const suggested = cluster.answers(last) ? last : options[0]?.[0] ?? "";
+  const denied = await deniedNics(entry, suggested);
   showForm({
     title: `Restore ${name}`,
     action: "Restore",
-    initial: { host: cluster.answers(last) ? last : options[0]?.[0] ?? "", name: "" },
+    initial: { host: suggested, name: "", dropsNics: denied.length > 0 },
     fields: () => [
       definition && { key: "host", label: "Host", options },
-      definition && { key: "name", label: "New name", hint: "If another VM has its name or paths by now." },
+      definition &&
+      {
+        key: "name",
+        label: "New name",
+        isRequired: isAtRemote,
+        hint: isAtRemote
+          ? "The VM is at a remote, so this becomes a copy."
+          : "If another VM has its name or paths by now.",
+      },
+      denied.length > 0 &&
+      {
+        key: "dropsNics",
+        label: "Leave out NICs",
+        hint: `Your team was not granted the network or firewall group of ${denied.join(", ")}.`,
+      },
     ],
-    plan: ({ host, name: newName }) => ({
-      call: call("POST /trash/{uuid}/restore", { uuid: id, body: { host, name: newName || undefined } }),
+    plan: ({ host, name: newName, dropsNics }) => ({
+      call: call("POST /trash/{uuid}/restore", {
+        uuid: id,
+        body: { host, name: newName || undefined, remove_nets: dropsNics ? denied : undefined },
+      }),
       words: [
         "trash",
         "restore",
@@ -105,12 +145,14 @@ function restore(entry: TrashedVm): void {
         ...flags({
           host: host !== last && cluster.hostName(host),
           name: newName,
+          "remove-net": dropsNics && denied,
           "files-only": canUndo(entry),
         }),
       ],
       effects: [
         newName ? "The disks get paths with the new name." : "The disks return to their paths.",
         definition ? "The VM is defined again, and stays off." : "No VM is changed.",
+        dropsNics && `It loses ${counted(denied.length, "NIC")}; you can add others on its Edit tab.`,
       ],
       done: `${newName || name} was restored.`,
     }),

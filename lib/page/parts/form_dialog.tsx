@@ -16,6 +16,7 @@ import { Check, Field, Form } from "./forms.tsx";
 import { closeDialog, dialog, showDialog, tell } from "./overlays.tsx";
 import { capitalised, progressText } from "./states.tsx";
 import { advised } from "./advice.tsx";
+import { isLasting } from "../live/refusals.ts";
 
 /** The pause in typing before a dry run. An administrator's dry runs are audited. */
 const PAUSE_MS = 700;
@@ -49,6 +50,8 @@ export interface FormProps<V extends Values, Result> extends Parent {
   readonly isDangerous?: boolean;
   /** What the user has to type before data is destroyed. */
   readonly confirmWith?: string | undefined;
+  /** Set while the plan rests on outdated data, so that it is not sent. */
+  readonly isLoading?: boolean | undefined;
   /** For dry runs that are slow, or would contact a half-typed address. */
   readonly skipsDryRun?: boolean;
   /** Called after success, also if the dialog was closed meanwhile. */
@@ -131,7 +134,8 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
   );
 
   const send = call && "send" in call ? call.send : verdict?.send;
-  const isReady = !isBusy && (!call || !!send) && (confirmWith === undefined || typed.trim() === confirmWith);
+  const isReady = !isBusy && !props.isLoading && !isLasting(verdict?.refusal) && (!call || !!send) &&
+    (confirmWith === undefined || typed.trim() === confirmWith);
   const submit = async (): Promise<void> => {
     setSubmitted(true);
     if (!plan || !send || !isReady) return showProblem();

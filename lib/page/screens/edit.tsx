@@ -175,9 +175,11 @@ function Fields({ host, def, changes, change, faults }: Editing<Changes> & { rea
               value={sizes[path] ?? formatSize(size, "")}
               set={(text) =>
                 change({ sizes: { ...sizes, [path]: text === formatSize(size, "") ? undefined : text } })}
-              hint={removed.includes(path) && "It is detached. Its data stays on the storage."}
+              hint={def.deletion_protection
+                ? path !== def.osdisk.path && "Deletion protection keeps it attached."
+                : removed.includes(path) && "It is detached. Its data stays on the storage."}
             />
-            {path !== def.osdisk.path && remover(path)}
+            {path !== def.osdisk.path && !def.deletion_protection && remover(path)}
           </div>
         ))}
         {newDisks.map(({ size, pool, bus }, at) => (

@@ -55,7 +55,7 @@ export function Snapshots({ vm, isProtected }: VmTabProps): JSX.Element {
       ]}
       actions={[
         { label: "Schedule", may: "admin", run: () => go(`/ui/backups/snapshot-jobs?vm=${vm.uuid}`) },
-        offerOf(ACTIONS.snapshot, vm),
+        ...value?.libvirt ? [] : [offerOf(ACTIONS.snapshot, vm)],
       ]}
       rowActions={({ snapshot }) =>
         snapshot

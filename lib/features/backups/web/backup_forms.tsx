@@ -125,7 +125,9 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
         ...NOT_LIVE,
       }}
       fields={({ live }) => [
-        isCopy && { key: "name", label: "Name of the new VM", isRequired: true },
+        isCopy
+          ? { key: "name", label: "Name of the new VM", isRequired: true }
+          : { key: "name", label: "New name", hint: "If another VM has its name by now." },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
         { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
         reconnection.field,
@@ -157,7 +159,7 @@ function NewVmForm({ backup, isCopy }: { readonly backup: Backup; readonly isCop
           ],
           effects: [
             `${restored} is created with the hardware and disks of ${timeOf(backup)}.`,
-            isCopy ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
+            name ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
             ...how.effects,
           ],
           done: `${restored} was restored.`,

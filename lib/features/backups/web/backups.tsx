@@ -15,9 +15,10 @@ import { cluster } from "../../../page/live/store.ts";
 import { Ago, Note } from "../../../page/parts/basics.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
-import { useAbsence } from "../../../page/live/absences.ts";
+import { DELETED, useAbsence } from "../../../page/live/absences.ts";
 import { ProtectionNote } from "../../../page/actions/protection_note.tsx";
 import type { VmTabProps } from "../../../page/parts/feature.ts";
+import { useProtection } from "../../../page/live/protection.ts";
 
 /** Listing all backups reads every manifest. With many VMs, it is only done on request. */
 const ALL_MS = 300_000, MANY_VMS = 500;
@@ -31,11 +32,17 @@ export function Backups({ vm, isProtected }: Partial<VmTabProps>): JSX.Element {
   const absence = useAbsence();
   const { value, error } = vm ? own : all;
   const scope = cluster.link.user?.scope;
+  const hasProtection = useProtection(value);
+  const isRestorable = (uuid: string): boolean => {
+    const host = cluster.vms.get(uuid)?.host;
+    if (host === undefined) return absence(uuid) === DELETED;
+    return cluster.answers(host) && !(isProtected ?? hasProtection(uuid));
+  };
   const offers = (backup: Backup): readonly Offer[] => {
     const may = cluster.mayRestore(backup.vm, backup.vmdef), isSound = may && backup.flaw === "";
     const isCharged = backup.charged !== undefined && scope?.limits?.disk !== undefined;
     return [
-      { label: "Restore", may: isSound && !isProtected, run: () => restore(backup) },
+      { label: "Restore", may: isSound && isRestorable(backup.vm), run: () => restore(backup) },
       { label: "Restore as new", may: isSound, run: () => restoreAsNew(backup) },
       { label: "Files", may: isSound && (scope?.file_restore || "admin"), run: () => browse(backup) },
       { label: "Verify", may, run: () => verify(backup) },
@@ -62,12 +69,19 @@ export function Backups({ vm, isProtected }: Partial<VmTabProps>): JSX.Element {
         : "No backups yet."}
       columns={[
         !vm && ["VM", (backup) =>
-          cluster.vms.has(backup.vm) ? <a href={`/ui/vms/${backup.vm}/backups`}>{vmNameOf(backup)}</a> : (
-            <>
-              {vmNameOf(backup)}
-              <span class="hint">{absence(backup.vm)}, {backup.vm.slice(0, 8)}</span>
-            </>
-          )],
+          cluster.vms.has(backup.vm)
+            ? (
+              <>
+                <a href={`/ui/vms/${backup.vm}/backups`}>{vmNameOf(backup)}</a>
+                {hasProtection(backup.vm) && <span class="hint">Protected: no restore in place</span>}
+              </>
+            )
+            : (
+              <>
+                {vmNameOf(backup)}
+                <span class="hint">{absence(backup.vm)}, {backup.vm.slice(0, 8)}</span>
+              </>
+            )],
         ["Backup", ({ name, taken, job, scheduled }) => (
           <>
             {name}

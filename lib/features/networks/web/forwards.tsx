@@ -37,10 +37,10 @@ export function Forwards(): JSX.Element {
           twoLines(network, addresses.join(", ") || <Badge tone="warn" text="No NIC" />)],
       ]}
       actions={[ADD_FORWARD]}
-      rowActions={({ name }) => [
+      rowActions={({ name, vm }) => [
         {
           label: "Edit",
-          may: "operator",
+          may: mayChange(vm),
           run: () =>
             edit(name),
         },
@@ -52,11 +52,16 @@ export function Forwards(): JSX.Element {
             effects: ["The hosts accept no new connections for it, and its UDP flows end."],
             done: `Port forward ${name} was deleted.`,
           }),
-          may: "operator",
+          may: mayChange(vm),
         },
       ]}
     />
   );
+}
+
+function mayChange(uuid: string): boolean {
+  const vm = cluster.vms.get(uuid);
+  return vm ? cluster.mayOperate(vm) : cluster.may("operator");
 }
 
 async function edit(old?: string): Promise<void> {
