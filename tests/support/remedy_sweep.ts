@@ -28,9 +28,7 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "they describe, and suggest nothing": /of virtx (vm create|cluster test)|^# .*|As the flag --net/g,
   "the invitation can be pasted into the other cluster's web UI": /virtx remote add/g,
   "it continues the command before it": /^--max-restarts X.*/g,
-  "they answer requests that no form makes": /--(fold|writer|pair|new-ids)\b/g,
-  "the message has another remedy": /--allow-duplicate-name/g,
-  "the forms lack these rare options": /--(vm|size|network-boot|connections)\b|--disk path=/g,
+  "they answer requests that no form makes": /--(fold|writer|pair)\b/g,
 };
 
 /** What the web UI would leave of a text's commands and flags. */

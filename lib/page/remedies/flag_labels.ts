@@ -54,14 +54,27 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--now", "Skip the trash"],
   ["--os", "Guest OS"],
   ["--pool", "Pool"],
+  ["--remove-net", "Leave out NICs"],
   ["--restart", "Power it off if it runs"],
   ["--shutdown", "Shut down VMs that cannot move"],
+  ["--size", "Deployment size"],
   ["--to", "Remote"],
   ["--tpm-state", "Include the TPM state"],
   ["--trust", "Trust this export"],
   ["--trust-file", "Host key"],
   ["--user", "Access key ID", /S3/],
   ["--user", "User"],
+  ["--vm", "VM in the appliance"],
+];
+
+/** Advice that the web UI words differently, because it has another way than a field for the flag. */
+const REWORDINGS: readonly (readonly [advice: RegExp, replacement: string])[] = [
+  [/, or use --allow-duplicate-name/g, ""],
+  [/(?<=ithout )--connections/g, "parallel connections"],
+  [/add --disk path=(.+?),size=(\w+)MiB/g, "set the size of $1 to $2 MiB under “More options”"],
+  [/--network-boot first keeps it/g, "set its “Boot order” after the import"],
+  [/--new-ids( \(newids\))?/g, "a new name"],
+  [/--size takes/g, "it has the sizes"],
 ];
 
 /** The flags of these programs are for root on a host. */
@@ -71,14 +84,21 @@ const FLAG = /(?<![^\s(])(?:pass )?(?:--class home|--[a-z][a-z-]*)/;
 const COMMAND_OR_FLAG = new RegExp(`${HOST_COMMAND.source}|\\bvirtx [^;()]*|${FLAG.source}`, "g");
 
 /** A text with the labels of fields in place of flags. */
-export function withFieldLabels(text: string): string {
+export function withFieldLabels(message: string): string {
+  const text = REWORDINGS.reduce(reworded, message);
   const isQuoted = quotedIn(text);
   return text.replace(COMMAND_OR_FLAG, (found, _program, _verb, index) => {
     if (isQuoted(index, found.length)) return found;
     const flag = found.replace(/^pass /, "");
-    const [, label] = FLAG_LABELS.find(([name, , message]) =>
-      name === flag && (message?.test(text) ?? true)
+    const [, label] = FLAG_LABELS.find(([name, , pattern]) =>
+      name === flag && (pattern?.test(text) ?? true)
     ) ?? [];
     return label === undefined ? found : `${flag === found ? "" : "use "}“${label}”`;
   });
+}
+
+function reworded(text: string, [advice, replacement]: (typeof REWORDINGS)[number]): string {
+  const isQuoted = quotedIn(text);
+  const isRepeated = Array.from(text.matchAll(advice)).some(({ index }) => isQuoted(index, 1));
+  return isRepeated ? text : text.replace(advice, replacement);
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import { datastoresParameter, importedDefinition } from "../../cli/definition/imported.ts";
 import { withProperties } from "../../cli/definition/ovf_properties.ts";
 import { amount, counted } from "../../cli/output/human.ts";
@@ -17,8 +18,13 @@ import { anyHost, hostChoices } from "../parts/host_choices.ts";
 import { uploadFile, uploadImage } from "../parts/iso_upload.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { networkOptions, useNetworks } from "../parts/network_choices.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
+import { useAnswer } from "../live/answers.ts";
+import { Field } from "../parts/forms.tsx";
 
 const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
+/** The warning of a proposal that has the default of several sizes. */
+const SIZES = /^deployment size "(.*)"; --size takes (.*)/;
 
 /** Its result opens the second step. */
 type FirstStep = Plan<() => void>;
@@ -33,6 +39,7 @@ export function importVm(): void {
       path: "",
       name: "",
       datastores: "",
+      vm: "",
       trust: false as boolean,
     },
     fields: ({ file, path }) => [
@@ -62,11 +69,13 @@ export function importVm(): void {
           label: "Trust this export of virtxd",
           hint: "Keeps its networks, tags and TPM state. Anyone can forge an export.",
         },
+      !isDisk(file ?? path.trim()) &&
+      { key: "vm", label: "VM in the appliance", hint: "Only for an OVA or OVF with several VMs." },
     ],
-    plan: ({ file, path, name, trust, datastores }) =>
+    plan: ({ file, path, name, trust, datastores, vm }) =>
       isDisk(file ?? path)
         ? addDisk(file ?? path, name)
-        : readAppliance(file ?? path, trust, file ? "" : datastores),
+        : readAppliance(file ?? path, trust, file ? "" : datastores, vm),
     after: ({ result: goOn }) => goOn(),
   });
 }
@@ -96,25 +105,34 @@ function addDisk(source: File | string, name: string): FirstStep {
   };
 }
 
-function readAppliance(source: File | string, trust: boolean, lines: string): FirstStep {
+function readAppliance(source: File | string, trust: boolean, lines: string, vm: string): FirstStep {
   if (source instanceof File && /\.(ovf|vmx|conf)$/i.test(source.name)) {
     throw new Error(
       "This file lacks the disks. Choose an OVA, or a path on the shared storage.",
     );
   }
   const datastore = lines.split("\n").map((line) => line.trim()).filter(Boolean);
-  const choice = { trust: trust || undefined, datastores: datastoresParameter(datastore) };
-  const words = ["vm", "import-ova", nameOf(source), ...flags({ trust, datastore })];
+  const choice = {
+    vm: vm || undefined,
+    trust: trust || undefined,
+    datastores: datastoresParameter(datastore),
+  };
+  const words = ["vm", "import-ova", nameOf(source), ...flags({ trust, datastore, vm })];
   return {
     call: {
       async send(report) {
         const upload = source instanceof File ? await uploadFile(source, report) : undefined;
         const path = upload?.path ?? nameOf(source);
         report("Reading…");
-        const proposal = { path, ...await ask("GET /ova", { query: { path, ...choice } }) };
+        const read = async (size?: string): Promise<OvaProposal> => ({
+          path,
+          ...await ask("GET /ova", { query: { path, size, ...choice } }),
+        });
+        const usual = await read();
         const after = (): void => upload && inBackground(upload.remove());
         return {
-          result: () => showDialog(() => <ImportForm words={words} proposal={proposal} after={after} />),
+          result: () =>
+            showDialog(() => <ImportForm words={words} usual={usual} read={read} after={after} />),
         };
       },
     },
@@ -127,12 +145,21 @@ function readAppliance(source: File | string, trust: boolean, lines: string): Fi
 }
 
 function ImportForm(
-  { words, proposal, after }: {
+  { words, usual, read, after }: {
     readonly words: readonly string[];
-    readonly proposal: OvaProposal;
+    readonly usual: OvaProposal;
+    /** Reads the proposal for another deployment size. */
+    readonly read: (size: string) => Promise<OvaProposal>;
     readonly after: () => void;
   },
 ): JSX.Element {
+  const [, usualSize, sizes] = usual.warnings.map((text) => SIZES.exec(text)).find(Boolean) ?? [];
+  const [chosenSize, chooseSize] = useState<string>();
+  const sized = useAnswer(
+    chosenSize,
+    async () => ({ size: chosenSize, proposal: await read(chosenSize ?? "") }),
+  );
+  const { size, proposal = usual } = sized.value ?? {};
   const { vmdef: found, path: ova, uuid, restore_domain } = proposal;
   const networks = networkOptions(useNetworks(anyHost()) ?? []);
   const former = [...new Set(proposal.nics?.map(({ network }) => network))];
@@ -147,6 +174,8 @@ function ImportForm(
     live: false,
     keepNicNames: false,
     ignoreLocks: false,
+    // A disk quota allows no imported CDs.
+    cdrom: proposal.cds?.length && cluster.link.user?.scope?.limits?.disk !== undefined ? "none" : "",
   };
   return (
     <FormDialog
@@ -154,6 +183,7 @@ function ImportForm(
       action="Import"
       initial={initial}
       after={after}
+      isLoading={sized.isOutdated}
       fields={(values) => [
         { key: "name", label: "Name", isRequired: true, isHalf: true },
         { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
@@ -176,8 +206,20 @@ function ImportForm(
         { key: "ignoreLocks", label: "The original is off: ignore its locks" },
         proposal.live === true && { key: "live", label: "Start at once, and copy in the background" },
         !values.live && { key: "start", label: "Start it afterwards" },
+        !!proposal.cds?.length &&
+        { key: "cdrom", label: "CD-ROM", options: [["", "As exported"], ["none", "None"]] },
+        { key: "memory", label: "Memory", placeholder: amount(found.memory.total), isAdvanced: true },
+        ...allDisks(found).map((disk, at) =>
+          isWritten(disk) && {
+            key: `size ${at}`,
+            label: `Size of ${fileName(disk.path)}`,
+            placeholder: amount(disk.size),
+            isAdvanced: true,
+          }
+        ),
       ]}
       plan={(values) => {
+        if (sized.error) throw new Error(sized.error);
         const name = `${values.name}`, host = `${values.host}`, start = values.start === true;
         const live = values.live === true || undefined;
         const keep_nic_names = values.keepNicNames === true || undefined;
@@ -190,15 +232,26 @@ function ImportForm(
             .map(({ key, password }) =>
               `${key}=${isShown && password ? "PASSWORD" : values[`property ${key}`]}`
             );
-        const keepsIds = name === found.name,
-          imported = importedDefinition(proposal, { name, net }, keepsIds);
+        const keepsIds = name === found.name;
+        const sizeIn = (key: string): string | undefined =>
+          `${values[key] ?? ""}`.replaceAll(" ", "") || undefined;
+        // The paths depend on the name.
+        const disk = allDisks(importedDefinition(proposal, { name, net }, keepsIds).vmdef).flatMap(
+          ({ path }, at) => {
+            const wanted = sizeIn(`size ${at}`);
+            return wanted ? `path=${escaped(path)},size=${escaped(wanted)}` : [];
+          },
+        );
+        const hardware = { memory: sizeIn("memory"), disk, cdrom: values.cdrom ? ["none"] : [] };
+        const imported = importedDefinition(proposal, { name, net, ...hardware }, keepsIds);
         const { vmdef, environment, warnings } = withProperties(imported.vmdef, proposal, typed(false));
         const disks = counted(allDisks(vmdef).filter(isWritten).length, "disk");
         return {
           call: creating((warn) => {
             // The hints at flags are for the client.
             for (const text of [...imported.warnings, ...warnings]) {
-              warn(text.replace(/; (an admin's )?--.*/, "").replace("--property", "a value"));
+              if (SIZES.test(text)) continue;
+              warn(text.replace(/; (an admin's )?--(?!network-boot).*/, "").replace("--property", "a value"));
             }
             return {
               vmdef,
@@ -214,6 +267,7 @@ function ImportForm(
           }, live ?? start),
           words: [
             ...words,
+            ...flags({ size, ...hardware }),
             ...flags({ name, net, property: typed(true), host: host && cluster.hostName(host), start }),
             ...flags({ live, "keep-nic-names": keep_nic_names, "ignore-locks": ignore_locks }),
           ],
@@ -227,6 +281,15 @@ function ImportForm(
           done: `${name} was imported.`,
         };
       }}
-    />
+    >
+      {sizes && (
+        <Field
+          label="Deployment size"
+          options={sizes.split(", ").map((id) => [id, id] as const)}
+          value={chosenSize ?? usualSize ?? ""}
+          set={chooseSize}
+        />
+      )}
+    </FormDialog>
   );
 }

@@ -81,7 +81,9 @@ export class Rekeying {
   adviceToSource({ live, tls, memoryMiB }: TargetCheck): string | undefined {
     if (!live || tls !== undefined || memoryMiB * MIB <= GUEST_SHARE * this.#keyBytes) return undefined;
     return `without --connections, the migration is aborted before it has sent ` +
-      `${sized(this.#keyBytes)}, which could crash the guest; or update virtxd on the VM's host first`;
+      `${
+        sized(this.#keyBytes)
+      }, which could crash the guest; to avoid that, update virtxd on the VM's host first`;
   }
 
   /** For a migration on the main connection. Post-copy sends each page at most once more. */

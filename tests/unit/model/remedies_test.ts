@@ -83,6 +83,17 @@ Deno.test("flags become the labels of fields, except in commands for root", () =
   );
 });
 
+Deno.test("advice is reworded where the web UI has another way", () => {
+  const shown = {
+    "choose another name, or use --allow-duplicate-name": "choose another name",
+    "Without --connections, it is aborted": "Without parallel connections, it is aborted",
+    "add --disk path=/vms/ds/a b,size=9MiB": "set the size of /vms/ds/a b to 9 MiB under “More options”",
+    "--new-ids (newids) gives it another": "a new name gives it another",
+    'VM "a --new-ids" is off': 'VM "a --new-ids" is off',
+  };
+  assert.deepEqual(Object.keys(shown).map(withFieldLabels), Object.values(shown));
+});
+
 Deno.test("advice for a shell is detected", () => {
   assert.deepEqual(shellAdviceIn({ path: "lib/vm/a.ts", text: "use virtx vm dump; or --wait" }), [
     "virtx vm dump",
