@@ -5,17 +5,17 @@ import type { Role } from "../../../lib/model/access/principal.ts";
 import type { Vm } from "../../../lib/model/vm.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { LabCluster } from "./lab_cluster.ts";
-import { installGuestImage } from "./lab_daemon.ts";
+import { installGuestImage, type LabDaemonOptions } from "./lab_daemon.ts";
 import { TestLab } from "./test_lab.ts";
 import { Browser, signIn } from "./browser.ts";
 
 const PATIENCE_MS = 120_000;
 
 /** Secured hosts with the lab's guest as an image, and a browser. */
-export async function pageLab(hosts = 3, sanlock = false) {
+export async function pageLab(hosts = 3, sanlock = false, options: LabDaemonOptions = {}) {
   await using held = new AsyncDisposableStack();
   const lab = held.use(await TestLab.up({ hosts, sanlock }));
-  const cluster = held.use(await LabCluster.start(lab));
+  const cluster = held.use(await LabCluster.start(lab, options));
   await installGuestImage(lab.host(1), "/vms/ds/guest.qcow2");
   await cluster.daemon(1).json("POST", "/images", { name: "tiny-linux", from: "/vms/ds/guest.qcow2" });
   const browser = held.use(await Browser.start());
