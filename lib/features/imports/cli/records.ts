@@ -3,6 +3,7 @@ import { confirm } from "../../../cli/changes/prompt.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
+import { instantOrNull } from "../../../cli/output/human.ts";
 import type { View } from "../../../cli/output/printer.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { requestFor } from "../../../client/routes.ts";
@@ -21,7 +22,7 @@ export const RECORD_VIEW: View<ImportRecord> = {
     { heading: "SOURCE", text: ({ source }) => source },
     { heading: "DETAIL", text: ({ detail }) => detail || "-", minWidth: 12, wraps: true },
   ],
-  record: (record) => ({ ...record }),
+  record: (record) => ({ ...record, changed: instantOrNull(record.changed) }),
 };
 
 /** `import list`. */

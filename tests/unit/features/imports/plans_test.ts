@@ -75,7 +75,9 @@ Deno.test("a plan imports a directory of VMX and Proxmox files", async (t) => {
   await t.step("after an undo it is imported again", async () => {
     checkScene("import undo --dry-run", await virtx("import undo db --dry-run -o json"));
     checkScene("import undo", await virtx("import undo db --yes -o json"));
-    checkScene("import list", await virtx("import list -o json"));
+    const listed = await virtx("import list -o json");
+    checkScene("import list", listed);
+    assert.match(JSON.parse(listed)[0].changed, /^\d{4}-.*Z$/);
     await virtx(run);
     assert.equal(await virtx("vm list -o name"), "db\npost\ntest\n");
   });
