@@ -193,7 +193,7 @@ function showDisks({ err }: Context, vms: readonly VmItem[], fates: ReadonlyMap<
 }
 
 function keptOf(fate: Fate | undefined): string {
-  return fate?.keptdisks.length ? `; unmanaged disks and LUNs are kept: ${fate.keptdisks.join(", ")}` : "";
+  return fate?.keptdisks.length ? `; these disks are kept: ${fate.keptdisks.join(", ")}` : "";
 }
 
 /** Continues the question with the disks, and for how long they can be restored. */
