@@ -13,20 +13,31 @@ import { Desk } from "../../long/support/desk.ts";
 /** The executable may only connect to sockets below this. */
 const SOCKETS = "/run/virtxd";
 
+async function openTunnel(host: LabHost, scratch: string): Promise<AsyncDisposable> {
+  assert.ok(host instanceof RealHost);
+  const tunnel = new BackgroundProgram(host.forwarding(`${scratch}/api`, `${SOCKETS}/virtxd.sock`));
+  await until("the SSH tunnel", async () => await exists(`${scratch}/api`) || undefined, host.patienceMs);
+  return tunnel;
+}
+
 /** A shell on an emulated host, and a CLI for it that runs outside the emulator, where it is much faster. */
 export class StockHost extends Desk implements AsyncDisposable {
-  private constructor(host: LabHost, readonly scratch: string, private readonly tunnel: AsyncDisposable) {
+  private constructor(host: LabHost, readonly scratch: string, private tunnel: AsyncDisposable) {
     super(host);
   }
 
   static async connect(host: LabHost): Promise<StockHost> {
-    assert.ok(host instanceof RealHost);
     await Deno.mkdir(SOCKETS, { recursive: true });
     const scratch = await Deno.makeTempDir({ dir: SOCKETS, prefix: "stock-" });
     await Deno.symlink(EXECUTABLE, `${scratch}/virtx`);
-    const tunnel = new BackgroundProgram(host.forwarding(`${scratch}/api`, `${SOCKETS}/virtxd.sock`));
-    await until("the SSH tunnel", async () => await exists(`${scratch}/api`) || undefined, host.patienceMs);
-    return new StockHost(host, scratch, tunnel);
+    return new StockHost(host, scratch, await openTunnel(host, scratch));
+  }
+
+  override async reboot(): Promise<void> {
+    await this.tunnel[Symbol.asyncDispose]();
+    await Deno.remove(`${this.scratch}/api`).catch(() => {}); // ssh may have removed it
+    await super.reboot();
+    this.tunnel = await openTunnel(this.host, this.scratch);
   }
 
   /** Runs a command that must succeed and leave no work for later. Returns its standard output. */

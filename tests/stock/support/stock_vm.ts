@@ -8,7 +8,13 @@ const BLOCK = 65_536;
 export class StockVm {
   #blocks = 0;
 
-  private constructor(public on: StockHost, readonly name: string, readonly uuid: string) {}
+  /** @param place libvirt's name for it, and where its files are */
+  constructor(
+    public on: StockHost,
+    readonly name: string,
+    readonly uuid: string,
+    private readonly place = { domain: uuid, directory: `/vms/ds/${name}` },
+  ) {}
 
   static async create(on: StockHost, prefix: string, flags: string = ""): Promise<StockVm> {
     const name = `${prefix}-${on.host.name}`;
@@ -28,7 +34,7 @@ export class StockVm {
     const commands = [`write -P ${this.#blocks + 1} ${this.#blocks * BLOCK} ${BLOCK}`, "flush"]
       .map((command) => `qemu-monitor-command ${this.uuid} --hmp '${io} \\"${command}\\"'`);
     const said = await this.on.must(`
-      disk=$(grep -zm1 virtio-blk "/proc/$(</run/libvirt/qemu/${this.uuid}.pid)/cmdline" |
+      disk=$(grep -zm1 virtio-blk "/proc/$(</run/libvirt/qemu/${this.place.domain}.pid)/cmdline" |
         grep -aoP '"id":"\\K[^"]+')
       virsh "${commands.join(";")}"`);
     assert.equal(said, "");
@@ -50,8 +56,8 @@ export class StockVm {
     const said = await this.on.must(`
       top=$(virsh domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }')
       qemu-io -r -U -t none ${reads.join(" ")} "$top" >&2
-      find /vms/ds/${this.name} -name '*.layer-*.qcow2' | wc -l
-      ps -o user:20=,label:80= -p "$(</run/libvirt/qemu/${this.uuid}.pid)"`);
+      find ${this.place.directory} -name '*.layer-*.qcow2' | wc -l
+      ps -o user:20=,label:80= -p "$(</run/libvirt/qemu/${this.place.domain}.pid)"`);
     assert.deepEqual(said.split(/\s+/), [`${overlays}`, "libvirt-qemu", `libvirt-${this.uuid}`, "(enforce)"]);
   }
 
