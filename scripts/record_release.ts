@@ -51,10 +51,10 @@ async function record(version: string, commit: string, built: string | undefined
   await write("commands.json", () => recordCommandLines(source.directory, executable));
   await write("settings.json", () => recordSettings(source.directory));
   if (version !== FIRST_RELEASE) {
-    await write("state.json", () => recordState(executable, `${directory}/state.tar.gz`));
+    await write("state.json", () => recordState(version, executable, `${directory}/state.tar.gz`));
     await write("day.json", () => recordDay(version, executable));
   }
-  if (isSince(version, "0.4.0")) await write("sites.json", () => recordSites(executable));
+  if (isSince(version, "0.4.0")) await write("sites.json", () => recordSites(version, executable));
   await write("session.json", () => recordSession(version, executable));
 }
 

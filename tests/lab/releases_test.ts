@@ -9,7 +9,7 @@ import { LIFTED_REFUSALS, SUCCEEDING_TODAY } from "../support/releases/day_lines
 import { FIRST_RELEASE, isSince, RECORDINGS, recordings } from "../support/releases/recordings.ts";
 import { covers, deskOf, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
 import { lostValues } from "../support/releases/shape.ts";
-import { openState, type StoredState } from "../support/releases/stored_state.ts";
+import { CREATE, openState, type StoredState } from "../support/releases/stored_state.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { untilJoined } from "./support/leased_lab.ts";
@@ -18,6 +18,8 @@ import { TwoSites } from "./support/two_sites.ts";
 
 /** What follows from the daemon's start, or from the time, inode and allocation of an unpacked file. */
 const NOT_STORED = /\.(since|added) is "|\.files\.0\.state is "foreign"|^\$\.size is /;
+
+const AUDIT_COPIES = "/vms/.virtxd/audit";
 
 /** The listener settings of the first release, on a host without certificates. */
 async function listensAsBefore(desk: CliHost): Promise<void> {
@@ -74,6 +76,69 @@ async function opensFormatsOfFourth(
   });
 }
 
+/** The stored formats that 0.5.0 has added. */
+async function opensFormatsOfFifth(
+  t: Deno.TestContext,
+  must: (line: string) => Promise<string>,
+  { recordedAt, hostUuid }: StoredState,
+): Promise<void> {
+  await t.step("an unfinished live restore pins its backup, and returns from the trash", async () => {
+    assert.match(await must("! virtx backup delete large --all --yes 2>&1"), /streamed/);
+    await must("virtx trash restore streamed");
+  });
+
+  await t.step("user-data is decrypted, and a kept disk goes to the next VM of its name", async () => {
+    await must("virtx vm start custom && grep -q recorded-document /vms/ds/ci/*/seed.iso");
+    await must("virtx vm kill custom --yes");
+    await must(`${CREATE} keeper --disk size=1MiB,name=data,keep=yes && has keeper 0 13 2`);
+  });
+
+  await t.step("a snapshot has its definition, TPM state and retained disk", async () => {
+    await must("virtx snapshot revert reshaped before --definition --yes");
+    await must("has reshaped 0 14 2 && sha256sum -c reshaped.sums");
+    const definition = await must("virtx vm export reshaped");
+    assert.match(definition, /64MiB/);
+    assert.doesNotMatch(definition, /uefi/);
+  });
+
+  await t.step("compressed and folded backups restore", async () => {
+    await must("virtx backup restore folded --name flat && has flat 0 20 && has flat 1 21 && has flat 2 22");
+  });
+
+  await t.step("a deleted VM gets its HA back, and apply restores what it has pruned", async () => {
+    await must("virtx trash restore missed");
+    await must(`until virtx ha status -o json | grep '"priority": 9'; do sleep 1; done`);
+    await must("virtx apply blog.yaml && has dropped 0 16");
+  });
+
+  await t.step("an import is not repeated, and an adoption is undone", async () => {
+    await must("virtx import run plan.yaml --yes && has mail 0 12");
+    await must("has adopted 0 1 && virtx storage adopt /var/lib/libvirt/images --undo --yes");
+    assert.match(await must("virsh domblklist adopted"), /\/var\/lib\/libvirt\/images\/adopted\.img$/m);
+  });
+
+  await t.step("a VM at a remote keeps its name, and returns to its former path", async () => {
+    assert.match(await must(`! ${CREATE} departed 2>&1`), /remote "b"/);
+    await must("virtx replica promote departed --confirm-down --no-start --yes && has departed 0 17");
+    assert.equal(await must("disk departed"), "/vms/ds/own-place.qcow2\n");
+  });
+
+  await t.step("the memory history has its points, and the copy of the audit log continues", async () => {
+    const history = await must(
+      `curl -sS --unix-socket /run/virtxd/virtxd.sock localhost/hosts/${hostUuid}/history?range=hour`,
+    );
+    const { ts, memoryinuse } = JSON.parse(history);
+    assert.ok(ts.some((time: number, at: number) => time <= recordedAt && memoryinuse[at] > 0), history);
+    await must(`until grep -rq '"flat"' ${AUDIT_COPIES}; do sleep 1; done`);
+    assert.equal(await must(`ls ${AUDIT_COPIES} | wc -l`), "1\n");
+  });
+
+  await t.step("the live restore finishes", async () => {
+    await must("while ls /vms/ds/.virtxd/streams/*; do sleep 1; done");
+    await must("virtx backup delete large --all --yes && qemu-io -r -c 'read -P 15 0 24M' $(disk streamed)");
+  });
+}
+
 const SESSIONS = recordings<readonly Exchange[]>("session.json");
 for (const [at, [release, session]] of SESSIONS.entries()) {
   const isFirst = release === FIRST_RELEASE;
@@ -99,18 +164,22 @@ for (const [at, [release, session]] of SITES.entries()) {
   });
 }
 
-for (const [release, recorded] of recordings<readonly Exchange[]>("day.json")) {
-  const own = COMPAT_VERSIONS.find((version) => release.startsWith(`${version}.`));
-  if (own) testDay(release, recorded, own);
-  if (!isSince(release, "0.3.0")) continue;
-  const today = recorded.map((call) =>
-    SUCCEEDING_TODAY[release]?.includes(call.line) ? { ...call, code: 0 } : call
-  );
-  testDay(release, today, "none");
+function succeeding(day: readonly Exchange[], lines: readonly string[] = []): readonly Exchange[] {
+  return day.map((call) => lines.includes(call.line) ? { ...call, code: 0 } : call);
 }
 
-function testDay(release: string, recorded: readonly Exchange[], compat: string): void {
-  const day = recorded.map((call) => LIFTED_REFUSALS.includes(call.line) ? { ...call, code: 0 } : call);
+const DAYS = recordings<readonly Exchange[]>("day.json").map(([release, recorded]) => {
+  const day = succeeding(recorded, LIFTED_REFUSALS);
+  return { release, day, today: succeeding(day, SUCCEEDING_TODAY[release]) };
+});
+for (const [at, { release, day, today }] of DAYS.entries()) {
+  const own = COMPAT_VERSIONS.find((version) => release.startsWith(`${version}.`));
+  if (own) testDay(release, day, own);
+  const isCovered = DAYS.slice(at + 1).some((later) => covers(later.today, today));
+  if (isSince(release, "0.3.0") && !isCovered) testDay(release, today, "none");
+}
+
+function testDay(release: string, day: readonly Exchange[], compat: string): void {
   Deno.test(`a scoped token and a script of ${release} get their results with --compat ${compat}`, async () => {
     await using lab = await TestLab.up({ hosts: 1, certified: true });
     await using cluster = await LabCluster.start(lab, { args: ["--compat", compat] });
@@ -126,8 +195,7 @@ function testDay(release: string, recorded: readonly Exchange[], compat: string)
 for (const [release, state] of recordings<StoredState>("state.json")) {
   Deno.test(`what ${release} has stored opens whole`, async (t) => {
     await using held = new AsyncDisposableStack();
-    const isSinceFourth = isSince(release, "0.4.0");
-    const must = await openState(held, state, `${RECORDINGS}/${release}/state.tar.gz`, isSinceFourth);
+    const must = await openState(held, state, `${RECORDINGS}/${release}/state.tar.gz`, release);
 
     await t.step("definitions and records read as they did", async () => {
       for (const [line, old] of Object.entries(state.listings)) {
@@ -168,10 +236,14 @@ for (const [release, state] of recordings<StoredState>("state.json")) {
 
     await t.step("the backup chain restores and continues", async () => {
       await must("virtx backup restore saved --name old && has old 0 4 && has old 1 5");
-      await must(
-        "put saved 2 7 && virtx vm start saved && virtx vm backup saved && virtx vm kill saved --yes",
-      );
-      assert.equal((await must("virtx backup list saved")).match(/incremental/g)?.length, 2);
+      const backUpAndCountIncrements = async (): Promise<number> => {
+        await must("virtx vm start saved && virtx vm backup saved && virtx vm kill saved --yes");
+        return (await must("virtx backup list saved")).match(/incremental/g)?.length ?? 0;
+      };
+      // Since 0.5.0 a bitmap is bound to its file's inode, so an unpacked disk starts a new chain.
+      const before = isSince(release, "0.5.0") ? await backUpAndCountIncrements() : 1;
+      await must("put saved 2 7");
+      assert.equal(await backUpAndCountIncrements(), before + 1);
       await must("virtx backup restore saved --name new && has new 0 4 && has new 1 5 && has new 2 7");
     });
 
@@ -184,7 +256,8 @@ for (const [release, state] of recordings<StoredState>("state.json")) {
       await must("virtx vm kill seeded --yes");
     });
 
-    if (isSinceFourth) await opensFormatsOfFourth(t, must, state);
+    if (isSince(release, "0.4.0")) await opensFormatsOfFourth(t, must, state);
+    if (isSince(release, "0.5.0")) await opensFormatsOfFifth(t, must, state);
 
     await t.step("a VM with HA is restarted after a crash", async () => {
       await must("has guarded 0 6 && virtx vm start guarded");

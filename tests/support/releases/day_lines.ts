@@ -81,5 +81,15 @@ export const HARMLESS_LINES: readonly string[] = [
   `VIRTX_COMPAT=none virtx vm create --name keyless ${SMALL} --disk size=1MiB --ssh-key empty.pub --dry-run -q`,
 ];
 
+/** Since 0.5.0: a pipeline without a login, granted networks, and a restore by apply. */
+export const FIFTH_DAY_LINES: readonly string[] = `
+VIRTX_TOKEN=$(cat token) VIRTX_CA_CERT=/var/lib/virtxd/pki/trusted.pem virtx whoami --server virt1 -o json
+${TEAM} vm list --all-profiles -o json
+virtx token update team --net bridge=br0,vlan=20 -q
+${TEAM} vm update team-db --net bridge=br0 -q
+virtx trash empty --all --yes -q && virtx vm delete db --storage --yes -q
+virtx apply shop.yaml --restore -o json | grep '"action": "restore"'
+`.trim().split("\n");
+
 /** Needless refusals that are lifted, whatever the switch. A backup now counts towards a disk quota. */
 export const LIFTED_REFUSALS: readonly string[] = [`${TEAM} vm backup team-web -q`];

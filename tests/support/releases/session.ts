@@ -8,11 +8,13 @@ import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { TwoSites } from "../../lab/support/two_sites.ts";
-import { APPLY_LINES, DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
-import { FIRST_RELEASE, isSince } from "./recordings.ts";
+import { APPLY_LINES, DAY_LINES, FIFTH_DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
+import { FIRST_RELEASE, isSince, recordings } from "./recordings.ts";
 import {
   AT_B,
   COMMON_LINES,
+  FIFTH_LINES,
+  FIFTH_SITE_LINES,
   FIRST_LINES,
   FOURTH_LINES,
   LATER_LINES,
@@ -47,7 +49,7 @@ export const SESSION_FLAGS: readonly string[] = ["--sample-interval", "1s"];
 
 /** Lines that only read. Their output can lag behind a change, by gossip or sampling. */
 const READS =
-  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|^virtx storage files|--dry-run|\/metrics$/;
+  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|^virtx (storage (files|kept)|remote vms)|--dry-run|\/metrics$/;
 const LAG_MS = 30_000;
 
 /** A field's type implies that the field exists. */
@@ -66,13 +68,15 @@ export async function recordSession(release: string, executable: string): Promis
     ...isFirst ? FIRST_LINES : LATER_LINES,
     ...isSince(release, "0.3.0") ? THIRD_LINES : [],
     ...isSince(release, "0.4.0") ? FOURTH_LINES : [],
-  ]);
+    ...isSince(release, "0.5.0") ? FIFTH_LINES : [],
+  ], previous(release, "session.json"));
 }
 
 /** Runs the lines of replication with the executable of a release, on a new lab. */
-export async function recordSites(executable: string): Promise<Exchange[]> {
+export async function recordSites(release: string, executable: string): Promise<Exchange[]> {
   await using sites = await TwoSites.up(2, { executable });
-  return await record(deskOf(sites), SITE_LINES);
+  const lines = [...SITE_LINES, ...isSince(release, "0.5.0") ? FIFTH_SITE_LINES : []];
+  return await record(deskOf(sites), lines, previous(release, "sites.json"));
 }
 
 /** Runs the lines of day_lines.ts with the executable of a release, on a new lab. */
@@ -83,19 +87,53 @@ export async function recordDay(release: string, executable: string): Promise<Ex
     ...DAY_LINES,
     ...isSince(release, "0.3.0") ? APPLY_LINES : [],
     ...release === "0.3.0" ? [] : HARMLESS_LINES,
+    ...isSince(release, "0.5.0") ? FIFTH_DAY_LINES : [],
   ];
-  return await record(await CliHost.set(cluster), lines, 0);
+  return await record(await CliHost.set(cluster), lines, [], 0);
 }
 
-async function record(desk: Desk, lines: readonly string[], settleMs = 2_500): Promise<Exchange[]> {
+/** The recording that the one of a release should cover. That of the first release is always replayed. */
+function previous(release: string, file: string): readonly Exchange[] {
+  const isEarlier = (other: string): boolean => other !== FIRST_RELEASE && !isSince(other, release);
+  return recordings<readonly Exchange[]>(file).findLast(([other]) => isEarlier(other))?.[1] ?? [];
+}
+
+/** What a program would miss in an output. */
+function missing({ line, code, shape }: Exchange, now: CommandOutput): string[] {
+  if (now.code !== code) {
+    return [`${line}: exits with ${now.code} instead of ${code}: ${now.stderr}${now.stdout}`];
+  }
+  const facts = new Set(shapeOf(now.stdout));
+  return shape.filter((fact) => !facts.has(fact)).map((fact) => `${line}: lacks ${fact}`);
+}
+
+/** Runs a recorded line. One that only reads is repeated for up to `lagMs`, until nothing is missing. */
+async function rerun(desk: Desk, exchange: Exchange, lagMs: number, prelude = ""): Promise<CommandOutput> {
+  const deadline = new Deadline(READS.test(exchange.line) ? lagMs : 0);
+  for (;; await sleep(500)) {
+    const now = await desk.sh(prelude + exchange.line);
+    if (missing(exchange, now).length === 0 || deadline.remainingMs <= 0) return now;
+  }
+}
+
+async function record(
+  desk: Desk,
+  lines: readonly string[],
+  earlier: readonly Exchange[],
+  settleMs = 2_500,
+): Promise<Exchange[]> {
   const session: Exchange[] = [];
-  for (const line of lines) {
+  for (const [at, line] of lines.entries()) {
+    await outwaitNightlyJobs(line);
     await desk.cluster.agreed();
     // Record the settled output, which a replay can wait for.
     if (READS.test(line) && !READS.test(session.at(-1)?.line ?? "")) await sleep(settleMs);
-    const { code, stdout, stderr: reason } = await desk.sh(line);
+    const promised = earlier[at]?.line === line ? earlier[at] : undefined;
+    const output = promised ? await rerun(desk, promised, LAG_MS) : await desk.sh(line);
+    for (const lack of promised ? missing(promised, output) : []) stderr.write(`Not covered: ${lack}\n`);
+    const { code, stdout, stderr: reason } = output;
     // A mistake in a line would be recorded as a promise.
-    if (code !== 0) stderr.write(`Recorded exit code ${code} for: ${line}\n${reason}`);
+    if (code !== 0 && !promised) stderr.write(`Recorded exit code ${code} for: ${line}\n${reason}`);
     const facts = shapeOf(stdout);
     session.push({ line, code, shape: facts.filter((fact) => !isImplied(fact, facts)) });
   }
@@ -112,7 +150,8 @@ export function covers(later: readonly Exchange[], earlier: readonly Exchange[])
 }
 
 /** The recorded jobs run at 2:30, and would then block the lines that change their VMs. */
-async function outwaitNightlyJobs(): Promise<void> {
+async function outwaitNightlyJobs(line: string): Promise<void> {
+  if (!line.includes("--schedule 2:30")) return;
   const remainingMs = new Date().setHours(2, 31, 0) - Date.now();
   if (remainingMs > 0 && remainingMs < 10 * 60_000) await sleep(remainingMs);
 }
@@ -123,20 +162,11 @@ async function outwaitNightlyJobs(): Promise<void> {
  */
 export async function replay(desk: Desk, session: readonly Exchange[], prelude = ""): Promise<string[]> {
   const breaks: string[] = [];
-  for (const { line, code, shape } of session) {
-    if (line.includes("--schedule 2:30")) await outwaitNightlyJobs();
+  for (const exchange of session) {
+    await outwaitNightlyJobs(exchange.line);
     await desk.cluster.agreed();
-    const deadline = new Deadline(READS.test(line) && breaks.length === 0 ? LAG_MS : 0);
-    for (;; await sleep(500)) {
-      const now = await desk.sh(prelude + line);
-      const facts = new Set(shapeOf(now.stdout));
-      const problems = now.code === code
-        ? shape.filter((fact) => !facts.has(fact)).map((fact) => `lacks ${fact}`)
-        : [`exits with ${now.code} instead of ${code}: ${now.stderr}${now.stdout}`];
-      if (problems.length > 0 && deadline.remainingMs > 0) continue;
-      breaks.push(...problems.map((problem) => `${line}: ${problem}`));
-      break;
-    }
+    const now = await rerun(desk, exchange, breaks.length === 0 ? LAG_MS : 0, prelude);
+    breaks.push(...missing(exchange, now));
   }
   return breaks;
 }

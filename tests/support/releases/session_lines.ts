@@ -248,16 +248,61 @@ virtx remote update spare --quota 1GiB -o json
 virtx remote delete spare -o json
 `.trim().split("\n");
 
+/** Writes a VM of Proxmox named "mail", with the pattern 12 on its disk, and plan.yaml to import it. */
+export const PROXMOX_FILES = [
+  "mkdir /vms/ds/pve",
+  "head -c 1M /dev/zero | tr '\\0' '\\14' > /vms/ds/pve/vm-100-disk-0.raw",
+  "printf 'name: mail\\nmemory: 64\\nvirtio0: local:100/vm-100-disk-0.raw\\n' > /vms/ds/pve/100.conf",
+  "echo '{source: /vms/ds/pve, vms: [{name: mail, id: 100.conf, host: virt1, cpu_model: maximum, start: false, live: false}]}' > plan.yaml",
+].join(" && ");
+
+/** Commands since 0.5.0. No vSphere listens, so a login only has its exit code. */
+export const FIFTH_LINES: readonly string[] = `
+virtx vm create --name wiki --host virt1 ${SMALL} --disk size=1MiB --disk size=1MiB,name=data,keep=yes --user-data user-data.yaml -o json
+virtx vm create --name blog --host virt1 ${SMALL} --disk size=1MiB -q
+virtx vm tag wiki blog --set env=prod --remove trial -o json
+virtx snapshot create --selector env=prod both -o json
+virtx snapshot revert blog both --definition --yes -o json
+virtx vm secure-boot list blog -o json
+virtx vm secure-boot list blog
+virtx vm secure-boot enroll blog --yes -o json
+virtx backup job create named --vm blog --compress --full-every 7 --schedule 2:30 -o json
+virtx backup job run named --wait -o json
+virtx backup restore blog --live --name instant --host virt1 -o json
+virtx vm qemu-log instant --lines 5 -o json
+virtx vm delete wiki --storage --yes -o json
+virtx storage kept -o json
+virtx storage kept
+virtx audit --name wiki --details -o json
+virtx host log virt1 --lines 5 -o json
+virtx host set virt1 --memory-reserve 64MiB --memory-overcommit 1.5 -o json
+virtx token update green --net nat --file-restore yes -o json
+${PROXMOX_FILES}
+virtx import plan /vms/ds/pve -o json
+virtx import run plan.yaml --dry-run -o json
+virtx import run plan.yaml --yes -o json
+virtx import list -o json
+virtx import list
+virtx import undo mail --yes
+virtx vm delete mail --storage --now --yes -q && virtx import undo mail --yes -o json
+virtx import login https://127.0.0.1:9 --user mover --file password
+virtx import logout https://127.0.0.1:9
+virtx support-bundle support.tar.gz --host virt1 -o json
+mkdir -p /var/lib/libvirt/images && virtx storage adopt /var/lib/libvirt/images --host virt1 --yes -o json
+`.trim().split("\n");
+
 /** Ends a line of {@link SITE_LINES} that runs in the second cluster. */
 export const AT_B = "# at b";
 
-const UNTIL_COPIED = `until virtx replica get web -o json | grep '"state": "ok"'; do sleep 1; done`;
+export function untilCopied(vm: string): string {
+  return `until virtx replica get ${vm} -o json | grep '"state": "ok"'; do sleep 1; done`;
+}
 
 /** Since 0.4.0, on two paired clusters, "a" and "b". */
 export const SITE_LINES: readonly string[] = `
 virtx vm create --name web ${SMALL} --disk size=1MiB -q
 virtx vm replicate web --to b --every 1d -o json
-${UNTIL_COPIED}
+${untilCopied("web")}
 virtx replica sync web -o json
 virtx replica list -o json
 virtx replica list
@@ -267,11 +312,29 @@ virtx remote get b -o json
 virtx replica get web -o json ${AT_B}
 virtx remote confirm-down b --yes
 virtx vm switchover web --force --yes -o json
-${UNTIL_COPIED} ${AT_B}
+${untilCopied("web")} ${AT_B}
 virtx vm kill web --yes -q; true ${AT_B}
 virtx replica promote web --no-start --yes -o json
 virtx vm start web ${AT_B}
 virtx replica failback web --yes -o json ${AT_B}
-${UNTIL_COPIED}
+${untilCopied("web")}
 virtx replica delete web --yes -o json
+`.trim().split("\n");
+
+/** Since 0.5.0. The last two would fail in the session, whose networks have no agent. */
+export const FIFTH_SITE_LINES: readonly string[] = `
+virtx remote update b --bandwidth 100MiB -o json
+virtx vm create --name db ${SMALL} --disk size=1MiB -q && virtx vm replicate db --to b --every 1d --verify 7d -q
+${untilCopied("db")}
+virtx replica verify db -o json
+virtx vm switchover db --check -o json
+virtx vm switchover db --yes -q
+${untilCopied("db")} ${AT_B}
+virtx remote vms -o json
+virtx remote vms
+virtx vm create --name db ${SMALL} --disk size=1MiB -q
+virtx vm release db --yes
+virtx vm release db --force --yes -o json
+virtx firewall disconnect -o json
+virtx cluster test --host virt1 --pool /vms --cpu-model maximum -o json
 `.trim().split("\n");

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Fields whose values are keywords that scripts compare. */
 const KEYWORD = /\.(state|hoststate|op|role|class)$|^\$\.(status|code)$/;
-/** Fields whose content depends on the machine's load and file systems, on the time, or on the version. */
-const VOLATILE = /\.(obstacles|warnings|flaws|conditions|versions|points)$/;
+/** Fields whose content depends on the machine's hardware, load or file systems, the time or the version. */
+const VOLATILE =
+  /\.(obstacles|warnings|flaws|conditions|versions|points)$|\.facts\.(devices|disks|nics|unknown)$/;
+/** Fields that only exist if the guest has done I/O in the last sample. */
+const TRANSIENT = /\.(read|write)latency$/;
 const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 
 /**
@@ -28,6 +31,7 @@ function factsOf(output: string): Iterable<string> {
 }
 
 function* jsonFacts(value: unknown, path: string): Generator<string> {
+  if (TRANSIENT.test(path)) return;
   yield path; // all that a null promises
   if (value === null) return;
   yield `${path}: ${Array.isArray(value) ? "array" : typeof value}`;

@@ -4,6 +4,9 @@ import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
+import { IMAGES, OldHost, POOL } from "../../long/features/adoption/old_host.ts";
+import { isSince } from "./recordings.ts";
+import { PROXMOX_FILES, untilCopied } from "./session_lines.ts";
 
 /** Describes the archive of a secured host. Its keys, tokens and secrets belong to a lab that is gone. */
 export interface StoredState {
@@ -14,13 +17,13 @@ export interface StoredState {
   readonly listings: Readonly<Record<string, unknown>>;
 }
 
-const CREATE = "virtx vm create --memory 64MiB --cpu-model maximum --disk size=1MiB --name";
+export const CREATE = "virtx vm create --memory 64MiB --cpu-model maximum --disk size=1MiB --name";
 
-/** Shell functions that write and verify a pattern in the first disk of a VM: `put VM BLOCK BYTE`. */
+/** Shell functions that write and verify a pattern: `put VM BLOCK BYTE`, `has VM BLOCK BYTE [DISK]`. */
 export const PATTERNS = `
-disk() { virsh domblklist "$(virtx vm get "$1" -o 'template={uuid}')" | grep -om1 '/vms/.*'; }
+disk() { virsh domblklist "$(virtx vm get "$1" -o 'template={uuid}')" | grep -o '/vms/.*' | sed -n \${2:-1}p; }
 put() { qemu-io -f qcow2 -c "write -P $3 $(($2 * 64))k 64k" "$(disk "$1")"; }
-has() { qemu-io -f qcow2 -r -c "read -P $3 $(($2 * 64))k 64k" "$(disk "$1")"; }
+has() { qemu-io -f qcow2 -r -c "read -P $3 $(($2 * 64))k 64k" "$(disk "$1" $4)"; }
 `;
 
 const INIT = `virtxd init --force --no-watchdog &&
@@ -68,7 +71,39 @@ virtx vm delete secure --storage --yes
 ${CREATE} sent --custom tier=gold && put sent 0 10 && virtx vm replicate -l tier=gold --to b --every 1d
 until virtx snapshot list named -o name | grep .; do sleep 2; done
 until [ $(virtx replica list -o json | grep -c '"state": "ok"') = 2 ]; do sleep 2; done
-virtx remote update b --address 127.0.0.1:9
+`.trim().split("\n");
+
+/** Since 0.5.0. The live restore of "streamed" stays unfinished, because its disk is in the trash. */
+const FIFTH_SETUP: readonly string[] = `
+virtx host set virt1 --memory-reserve 64MiB --memory-overcommit 1.5
+virtx token create granted --role operator --vms 'wired*' --net lan --firewall web --file-restore yes -q > granted.token
+virtx network create dmz --subnet 10.77.0.0/24 --nat-address 192.0.2.7
+printf '#cloud-config\\nhostname: recorded-document\\n' > own.yaml && ${CREATE} custom --user-data own.yaml
+${CREATE} wired --net dmz,extra-ips=10.77.0.99 && virtx network forward create dmz tcp:20080,20082 wired
+${CREATE} keeper --disk size=1MiB,name=data,keep=yes && qemu-io -c 'write -P 13 0 64k' /vms/ds/keeper/disk1.qcow2
+virtx vm delete keeper --storage --now --yes
+${CREATE} reshaped --tpm --disk size=1MiB,name=data && qemu-io -c 'write -P 14 0 64k' /vms/ds/reshaped/disk1.qcow2
+virtx vm start reshaped && virtx vm kill reshaped --yes && virtx snapshot create reshaped before
+sha256sum /var/lib/libvirt/swtpm/$(virtx vm get reshaped -o template={uuid})/*/*.permall > reshaped.sums
+virtx vm update reshaped --memory 96MiB --firmware uefi && virtx vm update reshaped --remove-disk data --storage --yes
+${CREATE} folded && virtx backup job create packed --vm folded --compress --full-every 9 --schedule 2:30
+for n in 0 1 2; do put folded $n 2$n && virtx vm start folded && virtx vm backup folded --compress && virtx vm kill folded --yes || exit; done
+virtx backup delete folded $(ls /vms/ds/.virtxd/backups/$(virtx vm get folded -o template={uuid}) | head -1) --fold --yes
+${
+  CREATE.replace("=1MiB", "=24MiB")
+} large && qemu-io -c 'write -P 15 0 24M' $(disk large) && virtx vm backup large --compress
+virtx backup restore large --live --name streamed --bandwidth 1MiB && virtx vm kill streamed --yes
+virtx vm delete streamed --storage --yes && ls /vms/ds/.virtxd/streams/*
+${CREATE} missed && virtx ha enable missed --class home --accept-no-watchdog --priority 9 && virtx vm delete missed --storage --yes
+printf 'kind: stack\\nname: blog\\n---\\nname: dropped\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\n' > blog.yaml && virtx apply blog.yaml
+put dropped 0 16 && head -2 blog.yaml > none.yaml && virtx apply none.yaml --prune --yes
+${PROXMOX_FILES} && virtx import run plan.yaml --yes
+mount --mkdir --bind ${IMAGES} ${POOL} && mv /run/systemd/system{,.off} # the lab has no mount units
+virtx storage adopt ${IMAGES} --yes && virtx vm import adopted --yes && mv /run/systemd/system{.off,}
+virtx remote update b --bandwidth 100MiB && virtx replica verify sent
+${CREATE.replace("size=", "path=/vms/ds/own-place.qcow2,size=")} departed && put departed 0 17
+virtx vm replicate departed --to b --every 1d --verify 7d && ${untilCopied("departed")}
+virtx vm switchover departed --yes && ${untilCopied("departed")}
 `.trim().split("\n");
 
 const LISTINGS: readonly string[] = [
@@ -89,17 +124,32 @@ const LISTINGS: readonly string[] = [
   "virtx replica get received -o json",
 ];
 
+const FIFTH_LISTINGS: readonly string[] = [
+  ...["custom", "wired", "reshaped", "adopted"].map((vm) => `virtx vm export ${vm} --format json`),
+  "virtx snapshot list reshaped -o json",
+  "virtx storage kept -o json",
+  "virtx import list -o json",
+  "virtx remote vms -o json",
+  "virtx audit --name reshaped --details -o json",
+];
+
 /** Fields with prose, or with what the file system has allocated. */
 const UNSTABLE: readonly string[] = ["why", "reason", "warnings", "physical", "used", "space", "error"];
 
 const FILES =
   "vms var/lib/virtxd etc/libvirt/qemu/*.xml run/virtxd/*.operations tmp/desk/*.token tmp/desk/*.sums";
+const FIFTH_FILES = `${IMAGES.slice(1)} etc/systemd/system/*.mount tmp/desk/{blog,plan}.yaml`;
 
 /**
  * Sets up a host with the executable of a release, uses it, and writes its files to an archive. A second
  * cluster is only there to replicate a VM each way.
  */
-export async function recordState(executable: string, archive: string): Promise<StoredState> {
+export async function recordState(
+  release: string,
+  executable: string,
+  archive: string,
+): Promise<StoredState> {
+  const isSinceFifth = isSince(release, "0.5.0");
   await using lab = await TestLab.up({ hosts: 2, sites: 2, bare: true, sanlock: true });
   const initialised = async (n: number): Promise<CliHost> => {
     await lab.host(n).install(executable, "/usr/local/bin/virtxd");
@@ -113,10 +163,12 @@ export async function recordState(executable: string, archive: string): Promise<
   await remote.must(
     `${PATTERNS}${CREATE} received && put received 0 11 && virtx vm replicate received --to a --every 1d`,
   );
-  for (const line of SETUP) await desk.must(PATTERNS + line);
+  if (isSinceFifth) await new OldHost(host).define("adopted", "adopted.img");
+  for (const line of [...SETUP, ...isSinceFifth ? FIFTH_SETUP : []]) await desk.must(PATTERNS + line);
+  await desk.must("virtx remote update b --address 127.0.0.1:9");
   await desk.shows("virtx ha status", /guarded.*stopped/);
   const listings: Record<string, unknown> = {};
-  for (const line of LISTINGS) {
+  for (const line of [...LISTINGS, ...isSinceFifth ? FIFTH_LISTINGS : []]) {
     listings[line] = JSON.parse(
       await desk.must(line),
       (key, value) => UNSTABLE.includes(key) ? undefined : value,
@@ -125,8 +177,11 @@ export async function recordState(executable: string, archive: string): Promise<
   await desk.must(
     "systemctl stop virtxd && sanlock client rem_lockspace -s $(sanlock client gets | cut -d' ' -f2)",
   );
+  if (isSinceFifth) await desk.must(`umount ${POOL}`);
   // The record of the machine is left out, as when a host moves to other hardware.
-  await desk.must(`cd / && tar -czf /tmp/state --exclude machines ${FILES}`);
+  await desk.must(
+    `cd / && tar -czf /tmp/state --exclude machines ${FILES} ${isSinceFifth ? FIFTH_FILES : ""}`,
+  );
   await Deno.copyFile(await host.path("/tmp/state"), archive);
   return { hostUuid: host.record.uuid, recordedAt: Date.now(), listings };
 }
@@ -134,13 +189,12 @@ export async function recordState(executable: string, archive: string): Promise<
 /**
  * Starts the built executable on the files of an archive. Its clock goes on from the time of the recording,
  * so certificates, tokens and the trash never expire. Returns a strict shell with that clock.
- * @param keepsTrashTimes otherwise the files in the trash are `foreign`, as after a copy without their times
  */
 export async function openState(
   held: AsyncDisposableStack,
   { hostUuid, recordedAt }: StoredState,
   archive: string,
-  keepsTrashTimes: boolean,
+  release: string,
 ): Promise<(line: string) => Promise<string>> {
   const lab = held.use(
     await TestLab.up({
@@ -151,8 +205,13 @@ export async function openState(
       prepare: async (host) => {
         await host.install(archive, "/tmp/state");
         await host.exec(["tar", "-xzf", "/tmp/state", "--touch", "-C", "/"]);
-        if (keepsTrashTimes) {
+        // Without their times, copies of files in the trash are `foreign`, and kept disks have no owner.
+        if (isSince(release, "0.4.0")) {
           await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/.virtxd/trash"]);
+        }
+        if (isSince(release, "0.5.0")) {
+          await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/keeper"]);
+          await host.exec(["mount", "--bind", IMAGES, POOL]); // as its unit does at boot
         }
       },
     }),
