@@ -10,7 +10,7 @@ import {
 import type { User } from "../../model/access/principal.ts";
 import type { VmScope } from "../../model/access/vm_scope.ts";
 import { staticAddresses } from "../../model/definition/cloud_init.ts";
-import { matchNets } from "../../model/definition/same_devices.ts";
+import { isOnSameNetwork, matchNets } from "../../model/definition/same_devices.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { VirtxError } from "../../model/error.ts";
 import { NETWORK_NAME, networkOf } from "../../model/network.ts";
@@ -42,8 +42,9 @@ export class NetworkGrants {
   async check(user: User, def: Vmdef, before?: Vmdef, original?: Vmdef): Promise<void> {
     // A VLAN that the request omits may come from the earlier definition.
     if (original) await this.#checkGranted(user, withKeptSettings(def, original));
-    await this.#checkGranted(user, withKeptSettings(def, before), before);
-    await this.#checkManaged(user, def, before);
+    const after = withKeptSettings(def, before);
+    await this.#checkGranted(user, after, before);
+    await this.#checkManaged(user, after, before);
     await this.#checkTags(user, def, before);
   }
 
@@ -114,14 +115,12 @@ export class NetworkGrants {
   async #checkGranted(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
     const networks = user.scope?.networks;
     const firewalls = grantedFirewalls(user.scope);
-    const positions = matchNets(before?.nets ?? [], def.nets);
-    for (const [at, net] of def.nets.entries()) {
-      const old = before?.nets[positions[at] ?? -1];
+    for (const { net, old, keepsConnection } of nicChanges(def, before)) {
       const group = firewalls &&
         net.firewall?.find((one) => !firewalls.includes(one) && !old?.firewall?.includes(one));
       if (group) throw notGiven(`firewall group "${group}"`, firewalls ?? []);
       if (!networks || networkOf(net)) continue;
-      const kept = before && old && [old.mac, ""].includes(net.mac) ? neededGrants(old, before.vlanid) : [];
+      const kept = before && old && keepsConnection ? neededGrants(old, before.vlanid) : [];
       const missing = neededGrants(net, def.vlanid).find((one) =>
         !networks.includes(one) && !kept.includes(one)
       );
@@ -146,22 +145,21 @@ export class NetworkGrants {
   }
 
   async #checkManaged(user: User, def: Vmdef, before?: Vmdef): Promise<void> {
-    const { nets, cloud_init } = def;
-    const wish = (settings: Vmdef["cloud_init"]): string => staticAddresses(settings).join();
-    const isReaddressed = wish(cloud_init ?? before?.cloud_init) !==
-      (nets[0]?.mac === before?.nets[0]?.mac ? wish(before?.cloud_init) : "");
-    for (const [at, net] of nets.entries()) {
+    const guestAddresses = (vm: Vmdef | undefined, net: Net | undefined): string =>
+      net === vm?.nets[0] ? staticAddresses(vm?.cloud_init).join() : "";
+    for (const [at, { net, old: paired, keepsConnection }] of nicChanges(def, before).entries()) {
       const name = networkOf(net);
-      const old = before?.nets.find((one) => one.mac === net.mac && networkOf(one) === name);
+      const old = keepsConnection ? paired : undefined;
       const added = net.extra_ips?.filter((ip) => !old?.extra_ips?.includes(ip)) ?? [];
-      const isKept = old && (net.ip ?? old.ip) === old.ip && !(at === 0 && isReaddressed);
+      const isReaddressed = at === 0 && guestAddresses(def, net) !== guestAddresses(before, old);
+      const isKept = old && net.ip === old.ip && !isReaddressed;
       if (!name || isKept && added.length === 0) continue;
       const network = await this.#ask((networks) => networks.permissionsOf(name));
       if (!network || !mayUseNetwork(user, name, network.users)) {
         throw notGiven(`network "${name}"`, await this.usable(user));
       }
       // The rest of the subnet belongs to other machines.
-      const nic = isKept ? undefined : managedNic(withKeptSettings(def, before), at);
+      const nic = isKept ? undefined : managedNic(def, at);
       const ip = [nic?.ip, ...added, ...nic?.guest_ips?.filter((one) => network.assigns(one)) ?? []]
         .find((one) => one && !network.allowsAddress(one));
       if (ip) {
@@ -177,6 +175,24 @@ export class NetworkGrants {
     const { networks, storage = ALWAYS_RESPONSIVE } = this.o;
     return networks && await onStorage(storage, "check what your token may use", () => question(networks));
   }
+}
+
+interface NicChange {
+  readonly net: Net;
+  /** The NIC that the update turns into it. */
+  readonly old: Net | undefined;
+  /** Whether it stays on its network, with its MAC address. */
+  readonly keepsConnection: boolean;
+}
+
+/** Pairs NICs as editNets does. @param def with the settings that it keeps */
+function nicChanges(def: Vmdef, before?: Vmdef): readonly NicChange[] {
+  const positions = matchNets(before?.nets ?? [], def.nets);
+  return def.nets.map((net, at) => {
+    const old = before?.nets[positions[at] ?? -1];
+    const keepsConnection = old !== undefined && isOnSameNetwork(old, net) && [old.mac, ""].includes(net.mac);
+    return { net, old, keepsConnection };
+  });
 }
 
 /**

@@ -119,6 +119,6 @@ function isAlike(before: Net, after: Net): boolean {
   return isOnSameNetwork(before, after) && before.model === after.model;
 }
 
-function isOnSameNetwork(before: Net, after: Net): boolean {
+export function isOnSameNetwork(before: Net, after: Net): boolean {
   return before.name === after.name && before.nettype === after.nettype;
 }

@@ -148,6 +148,22 @@ Deno.test("a team uses what it is granted", async (t) => {
     await admin.does("DELETE /networks/foreign");
   });
 
+  await t.step("the same holds on a managed network", async () => {
+    await admin.does("POST /networks/ops", {});
+    const vm = `/vms/${await admin.does("POST /vms", defined("blue3", "ops,firewall=db"))}`;
+    const { def } = await blue.does(`GET ${vm}`);
+    const withNics = (...nets: readonly object[]) => ({ vmdef: { ...def, nets } });
+    const [{ name, nettype, model, mac }] = def.nets;
+    const nic = { name, nettype, model, mac: "" };
+    await blue.does(`PUT ${vm}`, withNics(nic));
+    assert.deepEqual((await blue.does(`GET ${vm}`)).def.nets, def.nets);
+    await refused(`PUT ${vm}`, withNics(nic, nic));
+    await refused(`PUT ${vm}`, withNics(nic, { ...nic, mac }));
+    await refused(`PUT ${vm}`, withNics({ ...nic, mac: "52:54:00:00:00:07" }));
+    await refused(`PUT ${vm}`, withNics({ ...nic, ip: "10.0.0.9" }));
+    await refused(`PUT ${vm}`, { vmdef: { ...withNics(nic).vmdef, cloud_init: { address: "10.0.0.9/24" } } });
+  });
+
   await t.step("a tag leads into no other firewall group", async () => {
     const tagOf = { granted: "role=app", secret: "role=ops", base: "team=teal" };
     for (const [group, tag] of Object.entries(tagOf)) {
