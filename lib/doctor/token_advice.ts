@@ -9,6 +9,7 @@ import type { Files } from "../posix/files.ts";
 import type { Problem } from "../setup/problems.ts";
 import { listed } from "../std/listed.ts";
 import type { User } from "../model/access/principal.ts";
+import { grantedFirewalls } from "../model/access/network_grant.ts";
 
 /** Bounds the search for ISOs on a large storage. */
 const DIRECTORIES_MAX = 200;
@@ -20,6 +21,8 @@ export interface ScopedUsers {
   readonly names: readonly string[];
   /** Those that are private, but may use every bridge. */
   readonly ungranted: readonly string[];
+  /** Those of them that may also join every firewall group. */
+  readonly withAnyFirewall: readonly string[];
   readonly offers: readonly string[];
   /** The names of all VMs. Their directories are not searched. */
   readonly vms: readonly string[];
@@ -41,26 +44,36 @@ export async function scopedUsers(cluster: Cluster, now: number): Promise<Scoped
   ];
   const names = operators(({ scope }) => scope);
   const ungranted = operators(({ scope }) => scope?.private && !scope.networks);
+  const withAnyFirewall = operators(({ scope }) => scope?.private && !grantedFirewalls(scope));
   if (names.length === 0) return undefined;
   const [defaults, vms] = await Promise.all([ifKnown(cluster.call("GET /defaults")), cluster.vms()]);
-  return { names, ungranted, offers: defaults?.offers ?? [], vms: vms.map(({ name }) => name) };
+  return {
+    names,
+    ungranted,
+    withAnyFirewall,
+    offers: defaults?.offers ?? [],
+    vms: vms.map(({ name }) => name),
+  };
 }
 
-/** Names the private teams that can reach the hosts' own network. */
-export function grantAdvice({ ungranted }: ScopedUsers): readonly Problem[] {
+/** Names the private teams that can reach the hosts' own network, or join other teams' firewall groups. */
+export function grantAdvice({ ungranted, withAnyFirewall }: ScopedUsers): readonly Problem[] {
   if (ungranted.length === 0) return [];
+  const firewalls = withAnyFirewall.length > 0
+    ? `; ${listed(withAnyFirewall)} can also join other teams' firewall groups`
+    : "";
   return [{
     what: `${
       listed(ungranted)
-    } can connect VMs to every bridge, including the hosts' own, despite a private scope`,
+    } can connect VMs to every bridge, including the hosts' own, despite a private scope${firewalls}`,
     todo: "once all hosts are upgraded, grant each its networks: virtx token update NAME --net NETWORK, " +
-      "or virtx oidc group set with --net",
+      "or virtx oidc group set with --net; add --firewall for the groups that it needs",
   }];
 }
 
 /** Names the scoped tokens that could attach any ISO in 0.2, and now need an offer. */
 export async function tokenAdvice(
-  { names, offers, vms }: Omit<ScopedUsers, "ungranted">,
+  { names, offers, vms }: Pick<ScopedUsers, "names" | "offers" | "vms">,
   files: Pick<Files, "names" | "directories">,
 ): Promise<readonly Problem[]> {
   const lost = (await findIsos(files, vms))

@@ -1,13 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { grantedVlans, namesUser } from "../../model/access/network_grant.ts";
 import type { User } from "../../model/access/principal.ts";
-import type { DefaultsPreset, FirewallGroup, ManagedNetwork } from "../../model/api.gen.ts";
+import type {
+  DefaultsPreset,
+  FirewallGroup,
+  FirewallStatusRule,
+  ManagedNetwork,
+} from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
 import { NETWORK_NAME, networkOf } from "../../model/network.ts";
 import type { Net } from "../../model/vm.ts";
 
 /** Stands for a peer of a rule that belongs to others. */
 const HIDDEN_PEER = "set:hidden";
+/** Stands for all rules of a group. An empty list would claim that it has none. */
+const HIDDEN_RULE = {
+  direction: "in",
+  protocol: "any",
+  remote: HIDDEN_PEER,
+  description: "The rules are hidden until an administrator grants you this group",
+} as const;
+const HIDDEN_RULE_TEXT = `${HIDDEN_RULE.protocol}@${HIDDEN_PEER}`;
 
 /** What a user with a private scope may see of networks and firewalls. */
 export class NetworkView {
@@ -58,19 +71,40 @@ export class NetworkView {
   }
 
   group(group: FirewallGroup): FirewallGroup {
+    const tags = group.tags.filter((tag) => this.has("tag", tag));
+    if (!this.has("rules", group.name)) return { name: group.name, rules: [HIDDEN_RULE], tags };
     const shown = <Rule extends { readonly remote?: string | undefined }>(rule: Rule): Rule =>
       this.#isHidden(rule.remote) ? { ...rule, remote: HIDDEN_PEER, description: undefined } : rule;
     return {
       ...group,
       rules: group.rules.map(shown),
       deny: group.deny?.map(shown),
-      tags: group.tags.filter((tag) => this.has("tag", tag)),
+      tags,
     };
   }
 
+  /** A group whose rules are hidden has one counter for all of them. */
+  counters(all: readonly FirewallStatusRule[]): readonly FirewallStatusRule[] {
+    const { shown = [], hidden = [] } = Object.groupBy(
+      all,
+      ({ group }) => this.#hidesRules(group) ? "hidden" : "shown",
+    );
+    const totals = Array.from(Map.groupBy(hidden, ({ group }) => group), ([group, rules]) => ({
+      group,
+      direction: HIDDEN_RULE.direction,
+      rule: HIDDEN_RULE_TEXT,
+      description: HIDDEN_RULE.description,
+      packets: rules.reduce((sum, { packets }) => sum + packets, 0),
+    }));
+    return [...this.withRules(shown), ...totals];
+  }
+
   /** Counters or log entries, which have their rule as on the command line. */
-  withRules<Entry extends { readonly rule: string }>(entries: readonly Entry[]): readonly Entry[] {
+  withRules<Entry extends { readonly group: string; readonly rule: string }>(
+    entries: readonly Entry[],
+  ): readonly Entry[] {
     return entries.map((entry) => {
+      if (this.#hidesRules(entry.group)) return { ...entry, rule: HIDDEN_RULE_TEXT };
       const [, service, peer] = /^(.*?)@(.*)$/s.exec(entry.rule) ?? [];
       if (!this.#isHidden(peer)) return entry;
       return {
@@ -79,6 +113,10 @@ export class NetworkView {
         ..."description" in entry && { description: "" },
       };
     });
+  }
+
+  #hidesRules(group: string): boolean {
+    return group !== "" && !this.has("rules", group);
   }
 
   #isHidden(peer: string = ""): boolean {

@@ -62,7 +62,7 @@ export function hasGrants({ networks, firewalls, file_restore }: VmScope): boole
 }
 
 /**
- * The firewall groups that a scope may join, or undefined for all. Joining one reveals its rules, so a
+ * The firewall groups that a scope may join, or undefined for all. Members may reach other teams, so a
  * private scope has none by default. Scopes without a network grant, like all up to 0.4, keep their reach.
  */
 export function grantedFirewalls(scope: VmScope = {}): readonly string[] | undefined {

@@ -9,6 +9,8 @@ import type { Vmdef } from "../../../../lib/model/vm.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { run } from "../../../support/run.ts";
 import { teamScene } from "../../../support/team_scene.ts";
+import { NETWORK_RULES } from "../../../../lib/api/privacy/network_routes.ts";
+import { NetworkView } from "../../../../lib/api/privacy/network_view.ts";
 
 function defined(name: string, ...net: readonly string[]): { readonly vmdef: Vmdef } {
   return { vmdef: definitionFromFlags({ name, memory: "64MiB", disk: ["8MiB"], net }) };
@@ -196,6 +198,7 @@ Deno.test("a team uses what it is granted", async (t) => {
     };
     const [advice] = grantAdvice(await scopedUsers(cluster as never, Date.now()) ?? assert.fail());
     assert.match(advice?.what ?? "", /^token "old" can connect VMs to every bridge/);
+    assert.match(advice?.what ?? "", /token "old" can also join other teams' firewall groups/);
     const grant = (net: string) => runInProcess(`token update old --net ${net} --server unix:${host.socket}`);
     assert.match((await grant("br0")).stderr, /write bridge=br0/);
     assert.equal((await grant("none")).code, 0);
@@ -245,6 +248,27 @@ Deno.test("a team uses what it is granted", async (t) => {
     for (const body of guesses("sage")) await released.does("POST /vms?dry_run=true", body);
   });
 
+  await t.step("joining a group by its name or tag does not reveal its rules", async () => {
+    const rules = [{ direction: "in", protocol: "tcp", ports: ["5432"], description: "payroll" }];
+    await admin.does("POST /firewalls/named", { rules });
+    await admin.does("POST /firewalls/tagged", { rules, tags: ["role=hr"] });
+    await admin.does("POST /networks/shared", { users: ["fern"] });
+    const scope = { name: "fern*", private: true };
+    const fern = await team("fern", scope);
+    const granted = await team("moss", { ...scope, firewalls: ["named", "tagged"] });
+    const { vmdef } = defined("fern", "shared,firewall=named");
+    await fern.does("POST /vms", {
+      vmdef: { ...vmdef, custom: [{ name: "role", value: "hr" }] },
+    });
+    const paths = ["", "/named", "/tagged", "/named/status"].map((rest) => `/firewalls${rest}`);
+    for (const path of paths) {
+      const { text } = await fern.send(`GET ${path}`);
+      assert.match(text, /rules are hidden/, path);
+      assert.doesNotMatch(text, /payroll|tcp/, path);
+      assert.match((await granted.send(`GET ${path}`)).text, /payroll/, path);
+    }
+  });
+
   await t.step("the backups of a batch cannot exceed the quota together", async () => {
     const plum = await team("plum", { name: "plum*", limits: { disk: 26 } });
     const items = [];
@@ -287,5 +311,21 @@ Deno.test("a team uses what it is granted", async (t) => {
     }
     await navy.does(`DELETE ${vm}/backups?name=${own.name}`);
     assert.equal((await navy.does("GET /quota")).used.disk, 0);
+  });
+});
+
+Deno.test("a VM's counters and packet log do not reveal hidden rules", () => {
+  const view = new NetworkView({ kind: "user", name: "fern", role: "operator" }, new Set(["rules:web"]));
+  const own = { group: "web", rule: "tcp:80", packets: 1 };
+  const rules = [own, ...["tcp:5432", "udp:5432"].map((rule) => ({ group: "hr", rule, packets: 2 }))];
+  const byDefault = { group: "", rule: "" };
+  const shown = NETWORK_RULES.VmFirewallGet?.json?.(
+    { nics: [{ rules }], log: [...rules, byDefault] } as never,
+    view,
+  );
+  assert.doesNotMatch(JSON.stringify(shown), /5432/);
+  assert.partialDeepStrictEqual(shown, {
+    nics: [{ rules: [own, { group: "hr", packets: 4 }] }],
+    log: [own, byDefault],
   });
 });

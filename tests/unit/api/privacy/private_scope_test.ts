@@ -69,7 +69,7 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
   const peers = ["network:crimson-net", "group:crimson-fw", "tag:team=red"];
   await admin.does("PUT /firewalls/lan", {
     rules: peers.map((remote) => ({ direction: "in", protocol: "any", remote, description: "crimson" })),
-    tags: ["team=red"],
+    tags: ["team=red", "team=blue"],
   });
   await admin.does("PUT /defaults/presets/tagged", { flags: { custom: ["team=red"] } });
   await admin.does("PUT /defaults/presets/wired", { flags: { net: ["crimson-net"] } });
