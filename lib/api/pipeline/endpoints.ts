@@ -89,7 +89,7 @@ export class Endpoints {
     ) => Response | Promise<Response>,
   ): void {
     const change: OperationHandler<Query, Body> = (input) =>
-      answer((declared.tracked ? detached(input, declared.backsUp) : input) as Parameters<typeof answer>[0]);
+      answer((declared.tracked ? detached(input) : input) as Parameters<typeof answer>[0]);
     const [operation, handler] = withDryRun(declared, change, this.#storage);
     const { method, path } = operation;
     this.#descriptions.push(() => describeOperation(operation));

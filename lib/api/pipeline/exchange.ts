@@ -90,6 +90,8 @@ export interface Exchange extends Sender {
   subject?: { readonly vm: string; readonly name: string } | undefined;
   /** The object that it has changed, for the audit trail. Undefined stands for a missing one. */
   edit?: { readonly before: unknown; readonly after: unknown; readonly vm?: string };
+  /** Set by the first host; see {@link backupQuotaOf}. */
+  backupQuotaMiB?: number;
   /** Whether the request changes nothing. */
   readsOnly: boolean;
   /** Whether the answer only ends when the client disconnects. */
@@ -116,6 +118,12 @@ export function hasGrant(exchange: Exchange): boolean {
   const { principal } = exchange;
   return principal?.kind === "user" && principal.scope?.networks !== undefined ||
     hostHeader(exchange, HEADERS.grant) !== null;
+}
+
+/** Likewise, the MiB that the requested backup may take. Undefined if it counts towards no quota. */
+export function backupQuotaOf(exchange: Exchange): number | undefined {
+  const forwarded = hostHeader(exchange, HEADERS.backupQuota);
+  return exchange.backupQuotaMiB ?? (forwarded === null ? undefined : Number(forwarded) || 0);
 }
 
 /** Returns a header that only other hosts may set. Null if the request comes from anybody else. */

@@ -8,7 +8,7 @@ import { readBytes } from "../../http/read_bytes.ts";
 import { BYTES_TYPE, JSON_TYPE, PNG_TYPE } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { formatUser } from "../../wire/principal.ts";
-import { type Exchange, hasGrant, hasQuota, hostHeader } from "./exchange.ts";
+import { backupQuotaOf, type Exchange, hasGrant, hasQuota, hostHeader } from "./exchange.ts";
 
 /**
  * The headers that are forwarded. Tokens are not among them, so a false host cannot collect any: the header
@@ -47,6 +47,8 @@ export function forwardedHeaders(exchange: Exchange, operation?: string): Header
   if (principal?.kind !== "host") headers.set(HEADERS.principal, formatUser(principal));
   if (hasQuota(exchange)) headers.set(HEADERS.quota, "1");
   if (hasGrant(exchange)) headers.set(HEADERS.grant, "1");
+  const backupQuota = backupQuotaOf(exchange);
+  if (backupQuota !== undefined) headers.set(HEADERS.backupQuota, String(backupQuota));
   if (operation !== undefined) headers.set(HEADERS.operation, operation);
   for (const name of REQUEST_HEADERS) {
     const value = request.headers.get(name);

@@ -26,7 +26,6 @@ import { KeyedMutex } from "../../std/mutex.ts";
 import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
 import { type SnapshotReader, SnapshotSpace } from "./snapshot_space.ts";
 import { quotaExceeded } from "../../model/access/quota_error.ts";
-import { withBody } from "./token_scope.ts";
 import { RunningBackups } from "./running_backups.ts";
 
 /** How many definitions are read at a time. */
@@ -192,7 +191,10 @@ export class TokenLimits {
         // Only the VM's host can tell how large the backup will be.
         return this.#runningBackups.answer(
           { holder, vm: uuid, exchange: input.exchange, leftMiB },
-          (quota) => handler(withBody(input, (sent) => ({ ...Object(sent), quota }))),
+          (quotaMiB) => {
+            input.exchange.backupQuotaMiB = quotaMiB;
+            return handler(input);
+          },
         );
       }
       if (moved.upload || moved.addsImage) {

@@ -7,7 +7,7 @@ import type { Principal } from "../../model/access/principal.ts";
 import type { EditGuard } from "../../model/dry_run.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
 import { actionOf } from "./action.ts";
-import { hasGrant, hasQuota, hostHeader } from "./exchange.ts";
+import { backupQuotaOf, hasGrant, hasQuota, hostHeader } from "./exchange.ts";
 import { editGuard, type GuardedKind, readIfMatch } from "./if_match.ts";
 import type { Input } from "./operation.ts";
 import type { Described } from "./purpose.ts";
@@ -36,6 +36,7 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
   readonly hasQuota: boolean;
   /** Whether it may only use the bridges that were granted. */
   readonly hasGrant: boolean;
+  readonly backupQuotaMiB: number | undefined;
   /** The address of the client, or undefined on a unix socket. */
   readonly client: string | undefined;
   /** From If-Match. */
@@ -48,7 +49,6 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
 /** Reads all that an operation needs from its request. @throws VirtxError invalid */
 export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   { request, exchange, bytes, ...parsed }: Input<Query, Body>,
-  backsUp: boolean = false,
 ): TrackedInput<Query, Body> {
   const { headers, method, url } = request;
   const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
@@ -59,6 +59,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
     principal: exchange.principal,
     hasQuota: hasQuota(exchange),
     hasGrant: hasGrant(exchange),
+    backupQuotaMiB: backupQuotaOf(exchange),
     client: exchange.connection.client(),
     precondition,
     guardOf: (kind) => editGuard(kind, precondition, exchange),
@@ -69,19 +70,10 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
       request: { url },
       wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,
       preference: readPreference(headers),
-      idempotency: key === undefined ? undefined : {
-        key,
-        fingerprint: fingerprintOf(method, url, backsUp ? withoutQuota(parsed.body, bytes) : bytes),
-      },
+      idempotency: key === undefined ? undefined : { key, fingerprint: fingerprintOf(method, url, bytes) },
       begun: (id) => void (exchange.tracked = id),
     },
   };
-}
-
-/** A repeated request for a backup is the same, although less of the sender's quota is left by then. */
-function withoutQuota(body: unknown, bytes: Uint8Array): Uint8Array {
-  const { quota, ...wanted } = Object(body);
-  return quota === undefined ? bytes : new TextEncoder().encode(JSON.stringify(wanted));
 }
 
 function fingerprintOf(method: string, url: string, body: Uint8Array): string {

@@ -31,6 +31,7 @@ import type { BackupOwners, BackupQuery } from "../server/listing.ts";
 import type { BackupUseCases, LazyBackups } from "../server/use_cases.ts";
 import type { TeamAccess } from "../../../api/pipeline/operation.ts";
 import { isInScope } from "../../../model/access/vm_scope.ts";
+import { backupQuotaOf } from "../../../api/pipeline/exchange.ts";
 
 /** The most that one request reads. It is held in memory. */
 const RANGE_MAX_BYTES = 8 << 20;
@@ -123,7 +124,6 @@ const BackupOptionsSchema = z.strictObject({
   full: flag("Copy everything, not only what has changed").default(false),
   compress: flag("Compress it with zstd").optional(),
   exclude: ExcludeSchema,
-  quota: int64("Set between hosts: the MiB that are left of the sender's disk quota").optional(),
   deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
     BACKUP_DEADLINE_S,
   ),
@@ -327,10 +327,12 @@ export function addBackupOperations(
     backsUp: true,
     timeoutClass: "storage",
     failures: [...common.failures, "refused", "cancelled"],
-    dryRun: async ({ uuid, body }) => (await service.backups()).checkTake(uuid, body),
+    dryRun: async ({ uuid, body, exchange }) =>
+      (await service.backups()).checkTake(uuid, { ...body, quota: backupQuotaOf(exchange) }),
   }, (input) =>
     tracking.answer(input, {
-      run: async (uuid, control) => await (await service.backups()).take(uuid, input.body, control),
+      run: async (uuid, control) =>
+        await (await service.backups()).take(uuid, { ...input.body, quota: input.backupQuotaMiB }, control),
       needsStorage: true,
       answer: (backup) => respondJson(201, backup),
     }));

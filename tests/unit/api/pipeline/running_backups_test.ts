@@ -3,6 +3,8 @@ import assert from "node:assert/strict";
 import { RunningBackups } from "../../../../lib/api/pipeline/running_backups.ts";
 import { TokenLimits, type TokenLimitsOptions } from "../../../../lib/api/pipeline/token_limits.ts";
 import { HEADERS } from "../../../../lib/http/headers.ts";
+import { backupQuotaOf, type Exchange } from "../../../../lib/api/pipeline/exchange.ts";
+import { forwardedHeaders } from "../../../../lib/api/pipeline/forwarded_messages.ts";
 
 Deno.test("a backup holds its team's quota until its operation ends", async () => {
   const running = new Set(["first"]);
@@ -39,4 +41,16 @@ Deno.test("a backup under a disk quota is not sent to a host that cannot charge 
     () => limits.answer({ backsUp: true } as never, input as never, () => assert.fail(), undefined),
     { code: "limit_exceeded", message: /until the VM's host is upgraded/ },
   );
+});
+
+Deno.test("what is left of a quota reaches the VM's host, which takes it only from a host", () => {
+  const exchangeOf = (fields: Partial<Exchange>, headers: HeadersInit = {}): Exchange => ({
+    request: new Request("http://localhost/", { headers }),
+    connection: { client: () => undefined },
+    ...fields,
+  } as Exchange);
+  const headers = forwardedHeaders(exchangeOf({ backupQuotaMiB: 7 }));
+  assert.equal(backupQuotaOf(exchangeOf({ fromHost: true }, headers)), 7);
+  assert.equal(backupQuotaOf(exchangeOf({ fromHost: false }, headers)), undefined);
+  assert.equal(backupQuotaOf(exchangeOf({ fromHost: true }, forwardedHeaders(exchangeOf({})))), undefined);
 });
