@@ -8,7 +8,7 @@ import type { ChangeOptions } from "../changes/change.ts";
 import type { Outcome } from "../changes/outcome.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
-import type { Difference } from "../definition/diff.ts";
+import type { Audience, Difference } from "../definition/diff.ts";
 import { Outages } from "./outages.ts";
 import type { Entry } from "./files.ts";
 
@@ -34,6 +34,8 @@ export interface Site {
   readonly planned: Map<string, Step>;
   /** For a step that is only checked: the object of its kind that will have been deleted before it. */
   readonly replaced?: { readonly name: string; readonly vm: VmDetails | undefined };
+  /** Who reads the changes of its steps. Default: programs. */
+  readonly audience?: Audience;
   readonly outages: Outages;
   readonly err: Context["err"];
   readonly warn: (text: string) => void;

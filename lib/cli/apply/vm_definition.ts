@@ -205,7 +205,7 @@ export async function planUpdate(
   warnOfLeftDisks(site, avoided, [def, old]);
   for (const note of existing.notes) site.warn(`vm/${name}: ${note}`);
   const plan: VmPlan = { now: read, def, inherited };
-  const changes = [...diffDefinitions(old, def)];
+  const changes = [...diffDefinitions(old, def, site.audience)];
   const common = { changes, uuid, host: read.host, owner: owner ?? "", vm: plan, needs: networkNeeds(def) };
   if (changes.length === 0) return { ...common, action: "none", phases: {} };
   const removals = unnamedRemovals(old, def, {}, false), loss = removals.find(({ losesData }) => losesData);

@@ -119,6 +119,11 @@ function hintFor({ kind, code, retryAfterS, libvirt }: VirtxError, program: stri
  */
 const LIBVIRT_HINTS: readonly (readonly [said: RegExp, hint: (name: string, program: string) => string])[] = [
   [
+    /interface MTU on 'vtx\.([^']+)'/,
+    (network, program) =>
+      `The managed network ${network} is not set up on that host: see ${program} network get ${network}.`,
+  ],
+  [
     /interface MTU on '([^']+)'/,
     (bridge, program) =>
       `There is no bridge ${bridge} on that host: create it there, or choose another one with ${program} vm update.`,

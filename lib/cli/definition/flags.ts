@@ -41,6 +41,7 @@ import { namedIssues } from "./read.ts";
 import { withProfileBuses } from "./profile.ts";
 import { driveNames, withMedia } from "./drives.ts";
 import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
+import { networkOf } from "../../model/network.ts";
 
 /** The flags that describe a definition, as the user wrote them. */
 export interface DefinitionFlags {
@@ -406,7 +407,7 @@ class FlagReader {
       removeNet,
       namesOfNet,
     )
-      .map((net) => ({ net, naming: (key = "name") => `${net.name} ${key}` }));
+      .map((net) => ({ net, naming: (key = "name") => `${networkOf(net) ?? net.name} ${key}` }));
     for (const field of this.#fields("--net", net, netPairs)) {
       const model = profileOf(os) && windowsNicModel(nets[0]?.net.model);
       const read = readNet(field, false, nets.map(({ net }) => net), model);

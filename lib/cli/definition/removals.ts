@@ -5,6 +5,7 @@ import { matchDisks, matchNets } from "../../model/definition/same_devices.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { keysOfNet, namesOfDisk, namesOfNet } from "./device_names.ts";
 import type { DefinitionFlags } from "./flags.ts";
+import { networkOf } from "../../model/network.ts";
 
 export interface Removal {
   /** "disk /vms/ds/web1/disk1.qcow2". */
@@ -42,7 +43,7 @@ export function unnamedRemovals(
     .filter((key) => !(key in { ...def.cloud_init, ...flags.cloudInit }));
   return [
     ...disks.map(({ path }) => ({ what: `disk ${path}`, losesData })),
-    ...nets.map(({ mac, name }) => ({ what: `NIC ${mac} on ${name}` })),
+    ...nets.map((net) => ({ what: `NIC ${net.mac} on ${networkOf(net) ?? net.name}` })),
     ...old.tpm && !def.tpm && flags.tpm !== false ? [{ what: "the TPM", losesData: true }] : [],
     ...mappings.filter((name) => !def.mappings?.includes(name)).map((name) => ({ what: `mapping ${name}` })),
     ...cloudInit.map((key) => ({ what: `cloud_init.${key}` })),

@@ -17,6 +17,7 @@ import { sanitize } from "../output/sanitize.ts";
 import { durationOf } from "../output/units.ts";
 import { kindsOf } from "../apply/kinds.ts";
 import type { CliFeature } from "../extension/feature.ts";
+import { isForPeople } from "../output/format.ts";
 
 const MARKS = { create: "+", restore: "+", update: "~", delete: "-" } as const;
 const LOCK_TIMEOUT_MS = 600_000;
@@ -42,7 +43,11 @@ export async function run(
 
   await using lock = new StackLock(await context.cluster(), declaration.stack);
   if (mistakes.length === 0 && !input.flag("dry-run")) await lock.take(context, patienceMs);
-  const site = { ...await openSite(context, input, (text) => warnings.add(text)), stack: declaration.stack };
+  const site: Site = {
+    ...await openSite(context, input, (text) => warnings.add(text)),
+    stack: declaration.stack,
+    audience: context.out.isTerminal && isForPeople(context.options.format) ? "people" : "programs",
+  };
   let groups: Planned[][];
   try {
     using meter = new Meter(context);

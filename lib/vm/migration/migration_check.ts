@@ -19,6 +19,7 @@ import type { DiskUsers } from "../ownership/disk_users.ts";
 import { type AskedLibvirt, checkLibvirt } from "./libvirt_check.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { Obstacles, verdictOf } from "./migration_obstacles.ts";
+import { networkName } from "../../placement/from_inventory.ts";
 
 /** Dependencies of {@link TargetChecker}. */
 export interface TargetCheckerOptions {
@@ -145,7 +146,7 @@ export class TargetChecker {
   #bridges({ nets }: TargetCheck, obstacles: Obstacles): void {
     for (const { name, nettype } of nets) {
       const there = nettype === NetType.network || this.#o.monitor.hasBridge(name, { orSwitch: true });
-      obstacles.require(there, "bridge", `there is no bridge "${name}" here`);
+      obstacles.require(there, "bridge", `there is no ${networkName({ name, nettype })} here`);
     }
   }
 

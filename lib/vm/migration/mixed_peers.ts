@@ -16,6 +16,7 @@ import { DISCARDABLE } from "./migration_target.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { localVariables } from "../../domain_xml/copies/variables.ts";
 import type { FileChunk } from "../../model/storage/local_file.ts";
+import { networkName } from "../../placement/from_inventory.ts";
 
 /** Dependencies of {@link MixedPeers}. */
 export interface MixedPeersOptions {
@@ -163,10 +164,10 @@ const RUNSTATES: Partial<Record<DomainStatus["presence"], Runstate>> = {
 
 /** What the VM needs and libvirt cannot check, for messages. */
 function untold({ disks, nets }: TargetCheck): string {
-  const bridges = nets.filter(({ nettype }) => nettype === NetType.bridge).map(({ name }) => `"${name}"`);
+  const bridges = nets.filter(({ nettype }) => nettype === NetType.bridge).map(networkName);
   const questions = [
     ...disks.length > 0 ? ["whether it sees the disks", "whether another VM there has one of them"] : [],
-    ...bridges.length > 0 ? [`whether it has the bridge ${[...new Set(bridges)].join(", ")}`] : [],
+    ...bridges.length > 0 ? [`whether it has the ${[...new Set(bridges)].join(", ")}`] : [],
   ];
   return questions.length > 0 ? `which cannot be asked ${questions.join(", ")}` : "and others are preferred";
 }

@@ -133,6 +133,20 @@ Deno.test("ordinary mistakes at a host", async (t) => {
   }
   assert.doesNotMatch(await atTerminal("vm migrate web1 nothing"), /--host/);
   assert.match(await piped("token list"), /102400 MiB of disks/);
+
+  await t.step("apply and audit name networks and CD drives as vm update does", async () => {
+    const file = daemon.root.at("web1.yaml");
+    await piped("network create lan");
+    await Deno.writeTextFile(file, await piped("export"));
+    await piped("vm update web1 --net lan --cdrom none");
+    const plan = `apply ${file} --dry-run`;
+    for (const line of [plan, "audit --details"]) {
+      assert.match(await atTerminal(line), /an empty CD drive.*managed network lan/);
+    }
+    const asReleased = /\(empty drive\).*bridge vtx\.lan/s;
+    assert.match((await runInProcess(plan, { env })).stdout, asReleased);
+    assert.match((await runInProcess(`${plan} -o json`, { env, answer: "n" })).stdout, asReleased);
+  });
 });
 
 Deno.test("overcommitted memory is a shortage", () => {

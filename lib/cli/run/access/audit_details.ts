@@ -30,11 +30,11 @@ export function printAuditDetails(
       Warning: item.warning,
     };
     for (const [label, text] of Object.entries(facts)) if (text) out.line(sanitize(`  ${label}: ${text}`));
-    for (const [heading, fields] of auditSections(item)) {
+    for (const [heading, fields] of auditSections(item, "people")) {
       out.line(`  ${heading}:`);
       for (const [field, text] of fields) out.line(sanitize(`    ${field}: ${text}`));
     }
-    const changes = auditChanges(item);
+    const changes = auditChanges(item, "people");
     if (changes.length > 0) out.line("  Changes:");
     printDifferences(out, changes, "    ");
   }

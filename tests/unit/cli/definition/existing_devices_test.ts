@@ -228,6 +228,10 @@ Deno.test("a restore connects or removes a NIC by its name", () => {
   assert.deepEqual(nets(["name=lan,bridge=br1"]), ["wan br0", "lan br1"]);
   assert.deepEqual(nets(["name=wan,bridge=br1", "bridge=br2"]), ["wan br1", "lan br2"]);
   assert.deepEqual(nets(["bridge=br1"], ["wan"]), ["lan br1"]);
+  for (const from of ["ops", "vtx.ops"]) {
+    const [nic] = reconnectedNets(vmOf([8], [{ bridge: "vtx.ops" }]), [`from=${from},bridge=br1`], []);
+    assert.equal(nic?.name, "br1");
+  }
 });
 
 type Plain = { size: number; discard: boolean };

@@ -394,6 +394,12 @@ const SEEDED: readonly {
     },
   },
   {
+    what: "a managed network that is not there",
+    code: "bridge",
+    says: /no managed network "lan"/,
+    guest: { nets: [{ name: "vtx.lan", nettype: NetType.bridge }] },
+  },
+  {
     what: "a bridge that is not there",
     code: "bridge",
     says: /no bridge "br7"/,

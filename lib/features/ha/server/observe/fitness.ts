@@ -17,6 +17,7 @@ import { type HaParts, hostName, vmName } from "./parts.ts";
 import { readStreams } from "../../../../domain_xml/copies/streams.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
 import { operandFor } from "../../../../model/remedies/suggestions.ts";
+import { networkName } from "../../../../placement/from_inventory.ts";
 
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
@@ -80,7 +81,9 @@ export async function lacking(
     for (const { name, nettype } of showDomain(uuid, xml).def.nets.filter((net) => !isKeptNet(net))) {
       if (nettype === NetType.network) {
         if (!(await hypervisor.activeNetworks()).includes(name)) return `it has no active network "${name}"`;
-      } else if (!monitor.hasBridge(name, { orSwitch: true })) return `it has no bridge "${name}"`;
+      } else if (!monitor.hasBridge(name, { orSwitch: true })) {
+        return `it has no ${networkName({ name, nettype })}`;
+      }
     }
     for (const object of objects) await hypervisor.requireObject(object);
     // A login to an iSCSI target is left to the start: repeated every few seconds, it would flood the target.
