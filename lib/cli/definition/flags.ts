@@ -42,6 +42,7 @@ import { withProfileBuses } from "./profile.ts";
 import { driveNames, withMedia } from "./drives.ts";
 import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
 import { networkOf } from "../../model/network.ts";
+import { completeTag } from "./tag_input.ts";
 
 /** The flags that describe a definition, as the user wrote them. */
 export interface DefinitionFlags {
@@ -429,10 +430,10 @@ class FlagReader {
     );
     const values = new Map(base.map(({ name, value }) => [name, value]));
     if (this.#flags.image !== undefined) values.set(IMAGE_FIELD, this.#flags.image);
-    for (const text of custom) {
+    for (const typed of custom) {
+      const text = typed.includes("=") ? typed : completeTag(typed);
       const equals = text.indexOf("=");
-      if (equals === -1 && text !== "") values.set(text, values.get(text) ?? "");
-      else if (equals < 1) this.#issues.add("--custom", `must be name=value, not ${JSON.stringify(text)}`);
+      if (equals < 1) this.#issues.add("--custom", `must be name=value, not ${JSON.stringify(text)}`);
       else values.set(text.slice(0, equals), text.slice(equals + 1));
     }
     return [...values].map(([name, value], index) => {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The forms that tag, snapshot or back up several VMs, each as one batch. */
 import type { JSX } from "preact";
-import { parseTagChange } from "../../cli/changes/tag_input.ts";
+import { parseTagChange } from "../../cli/definition/tag_input.ts";
 import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
 import { counted, nameList } from "../../cli/output/human.ts";
 import type { BodyOf } from "../../client/routes.ts";

@@ -16,7 +16,7 @@ import { capitalised } from "../parts/states.tsx";
 import { tagText } from "../parts/tags.tsx";
 import { ChipsField } from "./chips.tsx";
 import { Group, useControls } from "./group.tsx";
-import { completeTag } from "../../cli/changes/tag_input.ts";
+import { completeTag } from "../../cli/definition/tag_input.ts";
 
 const MATCHES_SHOWN = 20;
 const MATCHES_COUNTED = 1_000;

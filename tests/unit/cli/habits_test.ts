@@ -65,10 +65,10 @@ Deno.test("a name or a relative size that is not clear changes no disk", () => {
   assert.throws(() => sizes({ removeDisk: ["same.raw"] }), { kind: "invalid" });
 });
 
-Deno.test("a tag needs no value, and keeps the one that it has", () => {
+Deno.test("a tag without a value is true, as in vm tag and the web UI", () => {
   assert.deepEqual(definitionFromFlags({ custom: ["web", "env"] }, VM).custom, [
-    { name: "env", value: "prod" },
-    { name: "web", value: "" },
+    { name: "env", value: "true" },
+    { name: "web", value: "true" },
   ]);
 });
 

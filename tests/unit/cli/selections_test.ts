@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { parseTagChange } from "../../../lib/cli/changes/tag_input.ts";
+import { parseTagChange } from "../../../lib/cli/definition/tag_input.ts";
 import { ApiClient } from "../../../lib/http/client.ts";
 import type { BatchResult, OperationList, Vm } from "../../../lib/model/api.gen.ts";
 import { BATCH_MAX, withSharedBody } from "../../../lib/model/batch.ts";

@@ -4,7 +4,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import { allWarnings } from "../../changes/change.ts";
 import { selectVms } from "../../changes/select.ts";
-import { parseTagChange } from "../../changes/tag_input.ts";
+import { parseTagChange } from "../../definition/tag_input.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
