@@ -54,11 +54,15 @@ export class GuestAgents {
     return this.#query(uuid, (domain) => guestInfo(domain, GuestInfoType.allSupported, COMMAND_S));
   }
 
-  /** For periodic use. An agent that still hangs is given up quickly, because a freeze would have to wait. */
+  /**
+   * For periodic use, so a hung agent is given up quickly: other guests and freezes wait meanwhile. One that
+   * misses the short limit is slow from then on, and gets more time if it answers a probe.
+   */
   fileSystems(uuid: string): Promise<AgentReport["filesystems"]> {
     return this.#query(uuid, async (domain) => {
-      if (this.isSlow(uuid)) await probe(domain, PROBE_S);
-      return (await guestInfo(domain, GuestInfoType.filesystem, COMMAND_S)).filesystems;
+      const isSlow = this.isSlow(uuid);
+      if (isSlow) await probe(domain, PROBE_S);
+      return (await guestInfo(domain, GuestInfoType.filesystem, isSlow ? COMMAND_S : PROBE_S)).filesystems;
     });
   }
 

@@ -17,6 +17,7 @@ export interface SurveyOptions<Answer> {
   readonly retryMs: number;
   /** A guest that cannot answer now is skipped, and stays due. */
   readonly canAnswer?: (vm: string) => boolean;
+  /** A guest that turns out slow, and whose answer is undefined, is asked again among the slow ones. */
   readonly isSlow?: (vm: string) => boolean;
   readonly clock: Clock;
   readonly log: Logger;
@@ -25,6 +26,8 @@ export interface SurveyOptions<Answer> {
 interface Entry<Answer> {
   latest?: { readonly answer: Answer; readonly expiresAt: number };
   dueAt: number;
+  /** Set while a prompt guest waits for others. Its answer does not age meanwhile. */
+  waitsSince?: number | undefined;
   asking?: Promise<void> | undefined;
 }
 
@@ -40,8 +43,8 @@ export class GuestSurvey<Answer> {
   }
 
   answerOf(vm: string): Answer | undefined {
-    const latest = this.#entries.get(vm)?.latest;
-    return latest && this.#o.clock() < latest.expiresAt ? latest.answer : undefined;
+    const { latest, waitsSince } = this.#entries.get(vm) ?? {};
+    return latest && (waitsSince ?? this.#o.clock()) < latest.expiresAt ? latest.answer : undefined;
   }
 
   /** Makes a guest due at the next refresh. */
@@ -61,29 +64,44 @@ export class GuestSurvey<Answer> {
     for (const vm of this.#entries.keys()) if (!wanted.has(vm)) this.forget(vm);
     await Promise.all(vms.map((vm) => {
       const entry = this.#entries.getOrInsert(vm, { dueAt: 0 });
-      const isSlow = this.#o.isSlow?.(vm);
-      if (this.#o.clock() >= entry.dueAt) {
-        entry.asking ??= (isSlow ? this.#slow : this.#prompt).run(() => this.#ask(vm, entry));
-      }
+      if (this.#o.clock() >= entry.dueAt) entry.asking ??= this.#askInTurn(vm, entry);
       return entry.asking;
     }));
   }
 
-  async #ask(vm: string, entry: Entry<Answer>): Promise<void> {
+  async #askInTurn(vm: string, entry: Entry<Answer>): Promise<void> {
+    const isSlow = (): boolean => this.#o.isSlow?.(vm) ?? false;
+    try {
+      if (!isSlow()) {
+        entry.waitsSince = this.#o.clock();
+        // Another survey may have found it slow by its turn.
+        const isDone = await this.#prompt.run(async () => !isSlow() && await this.#ask(vm, entry, isSlow));
+        entry.waitsSince = undefined;
+        if (isDone) return;
+        entry.dueAt = 0; // it may be unable to answer at its next turn
+      }
+      await this.#slow.run(() => this.#ask(vm, entry));
+    } finally {
+      entry.asking = undefined;
+    }
+  }
+
+  /** @returns false if the guest gave no answer, and gets another chance */
+  async #ask(vm: string, entry: Entry<Answer>, mayRetry?: () => boolean): Promise<boolean> {
     const { ask, freshMs, graceMs, retryMs, clock, log } = this.#o;
     try {
-      if (this.#entries.get(vm) !== entry || this.#o.canAnswer?.(vm) === false) return;
+      if (this.#entries.get(vm) !== entry || this.#o.canAnswer?.(vm) === false) return true;
       entry.dueAt = Infinity; // unless it is expedited meanwhile
       // V8 would keep a guest's whole XML for each substring of it in the answer.
       const answer = structuredClone(await ask(vm));
+      if (answer === undefined && mayRetry?.()) return false;
       const staleAt = clock() + freshMs(answer, vm);
       entry.dueAt = Math.min(entry.dueAt, staleAt);
       entry.latest = { answer, expiresAt: staleAt + graceMs };
     } catch (error) {
       entry.dueAt = clock() + retryMs;
       unlessDefect(log, "cannot ask a guest", { vm })(error);
-    } finally {
-      entry.asking = undefined;
     }
+    return true;
   }
 }

@@ -55,6 +55,54 @@ Deno.test("hung guests take one place together, and the others stay current", as
   assert.deepEqual([asked, survey.answerOf("a")], [["a", "web", "web"], undefined]);
 });
 
+Deno.test("many agents that begin to hang at once cost no other guest its answer", async () => {
+  let now = 0;
+  const hung = Array.from({ length: 300 }, (_, at) => `hung${at}`);
+  const slow = new Set<string>();
+  const retries = Promise.withResolvers<void>();
+  const seen = new Set<string | undefined>();
+  const ask = async (vm: string): Promise<string | undefined> => {
+    if (now === 0) return "old";
+    if (vm === "web") return "new";
+    if (slow.has(vm)) return await retries.promise.then(() => vm === "busy" ? "late" : undefined);
+    now++;
+    slow.add(vm);
+    seen.add(survey.answerOf("web"));
+  };
+  const survey = new GuestSurvey({ ...TIMING, ask, isSlow: (vm) => slow.has(vm), clock: () => now });
+  const vms = [...hung, "busy", "web"];
+  await survey.refresh(vms);
+  now = 60;
+  const round = survey.refresh(vms);
+  for (const vm of hung.slice(-10)) slow.add(vm); // as another survey finds, while they wait
+  await delay(0);
+  assert.deepEqual([[...seen], survey.answerOf("web")], [["old"], "new"]);
+  retries.resolve();
+  await round;
+  assert.deepEqual([survey.answerOf("busy"), survey.answerOf("hung0")], ["late", undefined]);
+});
+
+Deno.test("a guest that is paused before its second chance stays due", async () => {
+  let isSlow = false;
+  let isPaused = false;
+  const ask = (): Promise<string | undefined> => {
+    if (isSlow) return Promise.resolve("late");
+    isSlow = isPaused = true;
+    return Promise.resolve(undefined);
+  };
+  const survey = new GuestSurvey({
+    ...TIMING,
+    ask,
+    isSlow: () => isSlow,
+    canAnswer: () => !isPaused,
+    clock: () => 0,
+  });
+  await survey.refresh(["web"]);
+  isPaused = false;
+  await survey.refresh(["web"]);
+  assert.equal(survey.answerOf("web"), "late");
+});
+
 Deno.test("an answer outlasts a refusal, but not for long", async () => {
   let now = 0;
   const ask = () => now === 0 ? Promise.resolve("full") : Promise.reject(new VirtxError("refused", "frozen"));
