@@ -4,7 +4,7 @@ import { parseAllDisks, parseDomainXml } from "../domain_xml/parse.ts";
 import { readTree } from "../domain_xml/copies/snapshots.ts";
 import type { DiskUsage } from "../model/api.gen.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
-import { hostFileProblem, inNetworkPool, isHostFile, supports } from "../model/storage/disk_ref.ts";
+import { hostFileProblem, isHostFile, supports } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
@@ -13,12 +13,13 @@ import { isWritten } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { toMiB } from "../storage/image.ts";
 import type { DiskSpaceUseCases } from "./interfaces/disk_use_cases.ts";
-import { type OperationControl, unlessCancelled } from "./operations/operation_handle.ts";
+import type { OperationControl } from "./operations/operation_handle.ts";
 import { LayeredVm } from "./snapshots/layered_vm.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
 import { allDisks } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { quoteIfNeeded } from "../std/quote.ts";
+import { physicalMiB, sparsifyAll } from "./sparsify.ts";
 
 /** Tells what the disks of this host's VMs take on the storage, and gives back what they do not need. */
 export class DiskSpace implements DiskSpaceUseCases {
@@ -54,7 +55,7 @@ export class DiskSpace implements DiskSpaceUseCases {
     control?: OperationControl,
     { isDryRun }: Mode = {},
   ): Promise<{ readonly freed: number }> {
-    const { vms, work, turns, storage: { layers }, cloneBases, requireNoBackup, log } = this.o;
+    const { vms, work, turns, storage, cloneBases, requireNoBackup, log } = this.o;
     const what = vms.what(uuid, "sparsify");
     return await work.onStorage(uuid, "sparsify", async () => {
       requireNoBackup(uuid, what);
@@ -64,48 +65,20 @@ export class DiskSpace implements DiskSpaceUseCases {
       if (isDryRun) return { freed: 0 };
       return await onStorage(`Cannot ${what}`, async () => {
         const files = thinFiles(vm.domain.xml, control);
-        const progress = { total: await this.#physicalMiB(files), done: 0, rate: 0, timeleft: 0 };
-        control?.follow(() => ({ ...progress, done: Math.min(Math.floor(progress.done), progress.total) }));
-        const advance = (mib: number): void => {
-          progress.done += mib;
-          unlessCancelled(control, "not all is done");
-          if (!work.isClosing && !turns.isAwaited(uuid)) return;
-          throw new VirtxError("cancelled", "another operation has priority; try again");
-        };
-        for (const file of files) {
-          if (inNetworkPool(file)) await this.#sparsifyVolume(file, advance, control);
-          else for await (const mib of layers.sparsify(file)) advance(mib);
-        }
-        const freed = Math.max(0, progress.total - await this.#physicalMiB(files));
+        const freed = await sparsifyAll(
+          storage,
+          files,
+          control,
+          () => work.isClosing || turns.isAwaited(uuid),
+        );
         log.info("disks sparsified", { vm: uuid, mib: freed });
         return { freed };
       });
     }, { signal: control?.signal, isDryRun });
   }
 
-  async #sparsifyVolume(
-    path: string,
-    advance: (mib: number) => void,
-    control: OperationControl | undefined,
-  ): Promise<void> {
-    const pool = await this.o.storage.disks.native(path);
-    const usedMiB = await this.#physicalMiB([path]);
-    let lastShare = 0;
-    await pool.sparsify(path, (share) => {
-      advance(usedMiB * (share - lastShare));
-      lastShare = share;
-    });
-    if ((await pool.snapshots.list(path)).length === 0) return;
-    control?.warn(`the RBD snapshots of "${path}" keep the blocks that they use`);
-  }
-
   async #physicalMiB(files: readonly string[]): Promise<number> {
-    const { disks, layers } = this.o.storage;
-    const sizes = await Promise.all(files.map(async (file) => {
-      if (!inNetworkPool(file)) return await layers.physicalMiB(file);
-      const pool = await disks.native(file);
-      return (await pool.content(file)).physicalMiB;
-    }));
+    const sizes = await Promise.all(files.map((file) => physicalMiB(this.o.storage, file)));
     return sizes.reduce((sum, mib) => sum + mib, 0);
   }
 }
