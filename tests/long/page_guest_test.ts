@@ -8,6 +8,7 @@ import { installServingGuest } from "../lab/support/lab_daemon.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
+import { atTerminal } from "../support/at_terminal.ts";
 
 const DATA = "/vms/ds/data.qcow2";
 /** An agent is asked once a minute, after a sample. */
@@ -73,9 +74,10 @@ Deno.test("an operator looks into a guest", async (t) => {
       await cli.must("virtx vm get web1"),
       /Writes +[\d.]+ IOPS.*Uptime.*In guest.*\/srv is 100 % full/s,
     );
-    assert.match(await cli.must("virtx vm guest get web1"), /\/srv +ext4 .* 100 % +data.qcow2/);
-    assert.match(await cli.must("virtx vm top --sort iops -o wide"), /WRITE LATENCY\nweb1 /);
-    assert.match(await cli.must("virtx vm top web1"), /^WRITE LATENCY .* ms/m);
+    assert.match(await cli.must(atTerminal("virtx vm guest get web1")), /\/srv +ext4 .* 100 % +data.qcow2/);
+    assert.match(await cli.must(atTerminal("virtx vm top --sort iops -o wide")), /WRITE LATENCY\nweb1 /);
+    assert.match(await cli.must(atTerminal("virtx vm top web1 --once")), /^WRITE LATENCY .* ms/m);
+    assert.doesNotMatch(await cli.must("virtx vm top web1"), /LATENCY/);
     const text = await scrape();
     assert.match(text, /^virtxd_vm_filesystem_used_bytes{.*mountpoint="\/srv",fstype="ext4"} 2\d{7}$/m);
     assert.equal(Number(/^virtxd_vm_start_time_seconds{.*} (.*)/m.exec(text)?.[1]), upsince / 1000);
@@ -147,7 +149,11 @@ Deno.test("an operator looks into a guest", async (t) => {
           upsince,
         );
       }
-      await cli.shows("virtx vm history web1", /^Guest memory +[\d.]+ MiB.*^Write latency +[\d.]+ ms/ms);
+      await cli.shows(
+        atTerminal("virtx vm history web1"),
+        /^Guest memory +[\d.]+ MiB.*^Write latency +[\d.]+ ms/ms,
+      );
+      assert.doesNotMatch(await cli.must("virtx vm history web1"), /Guest memory|latency/);
       assert.doesNotMatch(await cli.must(`virsh dumpxml --inactive ${uuid}`), /virtxd-started/);
     },
   );

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab } from "../lab/support/page_lab.ts";
+import { atTerminal } from "../support/at_terminal.ts";
 
 Deno.test("an administrator sets and overrides memory limits in the browser", async (t) => {
   await using lab = await pageLab(2);
@@ -23,7 +24,10 @@ Deno.test("an administrator sets and overrides memory limits in the browser", as
     "a host's history shows its memory without the caches",
     `/ui/hosts/${cluster.uuid(2)}`,
     async () => {
-      await cli.shows("virtx host history virt2 --range hour", /^Memory without caches +[\d.]+ [MG]iB/m);
+      await cli.shows(
+        atTerminal("virtx host history virt2 --range hour"),
+        /^Memory without caches +[\d.]+ [MG]iB/m,
+      );
       await page.reload();
       await page.getByRole("img", { name: /^Memory in the last hour: in use at most [1-9].*, with caches/ })
         .waitFor();

@@ -123,7 +123,7 @@ export class Printer {
   #render<T>(shown: readonly Column<T>[], items: readonly T[], measure: Measure, indent: number): string {
     const columns = this.terminal.isTerminal
       ? shown.map((column) => ({ ...column, text: column.terminalText ?? column.text }))
-      : shown;
+      : shown.filter(({ terminalOnly }) => !terminalOnly);
     return renderTable(columns, items, {
       headers: this.headers,
       width: this.format.kind === "wide" ? undefined : this.#width(indent),

@@ -11,6 +11,8 @@ export interface Column<T> {
   readonly text: (row: T) => string;
   /** Replaces it at a terminal, where no program depends on the wording. */
   readonly terminalText?: (row: T) => string;
+  /** For a column that is new in a released table: in a pipe, it would break `read a b c` and awk's $NF. */
+  readonly terminalOnly?: boolean;
   readonly style?: (row: T) => Style | undefined;
   /** Whether to align it right, for numbers. */
   readonly right?: boolean;

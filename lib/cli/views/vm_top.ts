@@ -62,7 +62,7 @@ export const GUESTS_VIEW: View<NamedUsage> = {
     figureColumn("written", 1),
     figureColumn("received", 2),
     figureColumn("sent", 2),
-    ...GUEST_FIGURES.map((figure) => ({ ...figureColumn(figure), wide: true })),
+    ...GUEST_FIGURES.map((figure) => ({ ...figureColumn(figure), wide: true, terminalOnly: true })),
   ],
   record: (guest) => ({ ...guest }),
 };
@@ -75,8 +75,11 @@ export interface Course {
 }
 
 /** The rows of {@link HOUR_VIEW}. */
-export function coursesOf(samples: Samples): readonly Course[] {
-  return [...USAGE_FIGURES, ...GUEST_FIGURES.filter((figure) => isMeasured(samples, figure))]
+export function coursesOf(samples: Samples, withGuestFigures: boolean): readonly Course[] {
+  return [
+    ...USAGE_FIGURES,
+    ...GUEST_FIGURES.filter((figure) => withGuestFigures && isMeasured(samples, figure)),
+  ]
     .map((figure) => ({ figure, ts: samples.ts, values: samples[figure] ?? [] }));
 }
 

@@ -133,6 +133,8 @@ Deno.test("ordinary mistakes at a host", async (t) => {
   }
   assert.doesNotMatch(await atTerminal("vm migrate web1 nothing"), /--host/);
   assert.match(await piped("token list"), /102400 MiB of disks/);
+  assert.match(await piped("vm top -o wide"), /NET OUT$/m);
+  assert.match(await atTerminal("vm top -o wide"), /NET OUT GUEST MEMORY/);
 
   await t.step("apply and audit name networks and CD drives as vm update does", async () => {
     const file = daemon.root.at("web1.yaml");

@@ -10,6 +10,7 @@ import type { Input } from "../../core/input.ts";
 import { nameList } from "../../output/human.ts";
 import { showTop } from "../../views/top.ts";
 import { coursesOf, GUESTS_VIEW, HOUR_VIEW, type NamedUsage, TREND_SAMPLES } from "../../views/vm_top.ts";
+import { isDocument } from "../../output/format.ts";
 
 /** Hosts that are asked at a time. */
 const CONCURRENCY = 16;
@@ -29,7 +30,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, ref] = [await context.cluster(), input.argument("vm")];
   if (ref !== undefined) {
     const { uuid, name } = await findVm(cluster, ref);
-    const read = async () => coursesOf(await cluster.call("GET /vms/{uuid}/samples", { uuid }));
+    // Programs that read lines expect those of 0.4.
+    const withGuestFigures = context.out.isTerminal || isDocument(context.options.format);
+    const read = async () =>
+      coursesOf(await cluster.call("GET /vms/{uuid}/samples", { uuid }), withGuestFigures);
     return await showTop(context, input, {
       title: `The last hour of ${name}`,
       view: HOUR_VIEW,

@@ -79,7 +79,12 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
         wide: true,
       },
       { heading: "ERROR", text: ({ error }) => error, minWidth: 10, wraps: true },
-      { heading: "BANDWIDTH", text: ({ bitrate }) => bitrate ? formatBitrate(bitrate) : "", wide: true },
+      {
+        heading: "BANDWIDTH",
+        text: ({ bitrate }) => bitrate ? formatBitrate(bitrate) : "",
+        wide: true,
+        terminalOnly: true,
+      },
     ],
     record: (remote) => ({
       ...remote,

@@ -39,7 +39,12 @@ export async function list({ cluster, printer, now }: Context): Promise<ExitCode
       { heading: "EVERY", text: ({ every }) => intervalText(every), right: true, spare: 1 },
       { heading: "GENERATION", text: ({ generation }) => String(generation), right: true, wide: true },
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
-      { heading: "VERIFIED", text: ({ verified }) => verified ? instant(verified) : "never", wide: true },
+      {
+        heading: "VERIFIED",
+        text: ({ verified }) => verified ? instant(verified) : "never",
+        wide: true,
+        terminalOnly: true,
+      },
       {
         heading: "NOTE",
         text: noteOf,

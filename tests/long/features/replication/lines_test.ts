@@ -5,6 +5,7 @@ import { limitBandwidth } from "../../../../scripts/lab/faults/bandwidth.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { imagesOf, TwoSites } from "../../../lab/support/two_sites.ts";
 import { versionBefore } from "../../support/version_before.ts";
+import { atTerminal } from "../../../support/at_terminal.ts";
 
 const MIB = 1 << 20;
 /** Less than the ten minutes after which any request is given up. */
@@ -74,7 +75,7 @@ Deno.test("replication on real lines", async (t) => {
   await t.step("all hosts share the limit of a remote", async () => {
     await sites.refuses(1, "virtx remote update b --bandwidth 20", /such as 20Mbit/);
     await a.must("virtx remote update b --bandwidth 256KiB");
-    assert.match(await a.must("virtx remote list -o wide"), /256KiB\/s/);
+    assert.match(await a.must(atTerminal("virtx remote list -o wide")), /256KiB\/s/);
     await create("far", 5, { n: 3 });
     await create("near", 5);
     const began = performance.now();
