@@ -42,6 +42,7 @@ import { setResumedClock } from "./resumed_clock.ts";
 import type { EndLog } from "./end_log.ts";
 import { prepareFirstStart } from "../changes/firmware_change.ts";
 import { userDataToBoot } from "../changes/user_data.ts";
+import { blamingUnmountedPool } from "./unmounted_pool.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions {
@@ -123,7 +124,9 @@ export class Guests {
       { hold },
       continued?.launch ?? (() => hypervisor.start(uuid, adapt)),
       how,
-    );
+    ).catch(async (error) => {
+      throw await blamingUnmountedPool(error, this.#o.storage.pools, `Cannot ${vms.what(uuid, "start")}`);
+    });
   }
 
   /** Finds what a plain start leaves to libvirt, for workflows that must know it before they stop a guest. */
