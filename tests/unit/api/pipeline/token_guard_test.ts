@@ -21,6 +21,7 @@ const PLAIN_SETTING = new RegExp(
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a host": /^(VmCreate|VmLaunch|VmImportOva|VmMigrate|BackupTest|BackupRestore|TrashRestore) host$/,
   "a name, which must be in the scope; its paths must be free": /^TrashRestore name$/,
+  "NICs of the deleted VM; those that remain are checked": /^TrashRestore remove_nets$/,
   "ignored in requests, see the step on origins below": /^Vm\w+ vmdef\.(osdisk|disks)\.origin$/,
   "a lock, which grants nothing, and words about its holder":
     /^Stack(Lock client|(Lock|LockRenew|Unlock) stack)$/,
