@@ -18,6 +18,8 @@ const SHUTDOWN_MS = 180_000, BUTTON_MS = 20_000;
 const PASSING: readonly string[] = [
   ...["unreachable", "away", "inactive", "libvirt"],
   ...["memory", "hugepages", "defined"],
+  // A host that has just booted answers before these are ready.
+  ...["storage", "leases", "network"],
 ];
 
 /**

@@ -19,6 +19,8 @@ interface Guest {
   policy?: string;
   /** The migrations that no host accepts. */
   tied?: "live" | "always";
+  /** What the next checks of the targets find, one each. */
+  readonly briefObstacles?: string[];
   /** How its live migration fails. */
   fails?: "dirty" | "hangs";
   deaf?: boolean;
@@ -135,9 +137,10 @@ class Scene {
       lastFailure: (vm) => Promise.resolve(this.#guest(vm).fails === "dirty" ? "given up: too fast" : ""),
       isPersistent: () => Promise.resolve(true),
       targets: (vm, isLive) => {
-        const { tied } = this.#guest(vm);
-        const fits = tied === undefined || (tied === "live" && !isLive);
-        const obstacles = fits ? [] : [{ code: "device", message: "tied" }];
+        const { tied, briefObstacles } = this.#guest(vm);
+        const brief = briefObstacles?.shift();
+        const fits = brief === undefined && (tied === undefined || (tied === "live" && !isLive));
+        const obstacles = fits ? [] : [{ code: brief ?? "device", message: "tied" }];
         return Promise.resolve(["b", "c"].map((host) => ({ host, name: host, fits, obstacles, load: 0 })));
       },
       migrate: (vm, options) => Promise.resolve({ ended: this.#migrate(vm, options) }),
@@ -230,6 +233,12 @@ Deno.test("each VM gets the mildest treatment that works and that its policy all
     assert.equal(scene.state, before.replace("restart here", "restart away"));
     assert.ok(!scene.inMaintenance);
   }
+});
+
+Deno.test("a drain waits for a host that has just booted, instead of shutting a guest down", async () => {
+  const scene = new Scene({ a: { policy: "restart", briefObstacles: ["storage", "leases", "network"] } });
+  await scene.drain();
+  assert.deepEqual(await scene.reaches("drained"), { a: "moved" });
 });
 
 Deno.test("a drain that ignores memory limits restarts a guest on a full host", async () => {
