@@ -13,6 +13,7 @@ import { stateWord } from "../parts/states.tsx";
 import { DeleteDialog } from "./delete_dialog.tsx";
 import { Confirmation, MigrateDialog } from "./dialogs.tsx";
 import { changeEach, modernizeEach, SHUTDOWN_S } from "./requests.ts";
+import { isSuperseded } from "../live/superseded.ts";
 import { lacksLeases, NEEDS_LEASES } from "../live/leases.ts";
 import type { Selection } from "./bulk_forms.tsx";
 
@@ -306,7 +307,13 @@ export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow
   if (!cluster.isLive || !isAvailable(action, vms.length)) return [];
   if (action === ACTIONS.migrate && cluster.hosts.size < 2) return [];
   if (action === ACTIONS.ha && lacksLeases()) return [];
-  return vms.filter((vm) => cluster.mayOperate(vm) && action.states.includes(vm.runstate));
+  return vms.filter((vm) =>
+    cluster.mayOperate(vm) && action.states.includes(vm.runstate) && !startsOutdatedVm(action, vm)
+  );
+}
+
+function startsOutdatedVm({ command }: Action, vm: VmRow): boolean {
+  return command[0] === "start" && isSuperseded(vm.uuid);
 }
 
 /** Why an action is possible with none of the VMs, as the end of a sentence. */
@@ -322,6 +329,7 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
     return action.tab ? "it is for one VM at a time" : "no selected VM is in a suitable state";
   }
   if (vm.runstate === Runstate.none) return "its state is unknown";
+  if (startsOutdatedVm(action, vm)) return "its replica was promoted";
   return action.advice ?? `it is ${stateWord(vm.runstate)}`;
 }
 

@@ -31,8 +31,9 @@ import { OperationTable } from "./operations.tsx";
 import type { WithSiteMap } from "../parts/feature.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import { SecureBootNote } from "./secure_boot_note.tsx";
-import { advised } from "../parts/advice.tsx";
+import { Advice, advised } from "../parts/advice.tsx";
 import { setProtection } from "../actions/protection.ts";
+import { usePromotion } from "../live/superseded.ts";
 import { lacksLeases, NEEDS_LEASES } from "../live/leases.ts";
 
 const THUMBNAIL_MS = 5_000;
@@ -62,6 +63,7 @@ export function VmScreen(
   const { value, error } = useAnswer(vm && [vm, lastEnded], (signal) => readVm(uuid, signal), {
     everyMs: DEFINITION_MS,
   });
+  const promotion = usePromotion(uuid);
   useKeys(keysFor(() => vm ? [vm] : []));
   const above = <a href="/ui/vms">Virtual machines</a>;
   if (vm === undefined) {
@@ -120,6 +122,12 @@ export function VmScreen(
       {vm.runstate === Runstate.none && (
         <Note tone="warn">
           Its host does not report its state. It may still be running. No actions are available.
+        </Note>
+      )}
+      {promotion && (
+        <Note tone="bad">
+          Its replica was promoted, so this copy is outdated and cannot start.{" "}
+          <Advice text={`${promotion.remedy}.`} about={promotion.subject} />
         </Note>
       )}
       {vm.otherhosts && (

@@ -73,6 +73,13 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
     await sites.until(2, "web", ({ role }) => role === "superseded");
   });
 
+  await b.job("the outdated VM offers a failback, and no start", `/ui/vms/${vm.uuid}`, async () => {
+    const note = b.page.getByRole("alert").filter({ hasText: "Its replica was promoted" });
+    await note.getByRole("button", { name: /Fail back/ }).waitFor({ timeout: 90_000 });
+    await b.page.getByRole("button", { name: "Start", exact: true }).waitFor({ state: "detached" });
+    await b.look("outdated-vm");
+  });
+
   await b.job("a failback", REPLICAS, async () => {
     await b.look("outdated-replicas");
     await b.does("Fail back web", {}, "failback");
