@@ -52,6 +52,8 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "storage trash": [
     "mkdir /vms/ds/old1; qemu-img create -f qcow2 /vms/ds/old1/disk0.qcow2 1M; touch -d yesterday /vms/ds/old1/*",
   ],
+  "storage adopt": ["mkdir -p /var/lib/libvirt/images"],
+  "audit": ["virtx vm create --name w4 --memory 64MiB --disk size=1MiB && virtx vm delete -y -s w4"],
   "trash list": ["virtx trash empty --all -y"],
   "trash restore": ["virtx vm kill -y web2", "virtx vm delete -y -s web2"],
   "trash empty": ["virtx vm delete -y -s web2"],
@@ -137,8 +139,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   ),
   // features/replication/
   ...["invite", "add", "get", "update", "fence", "confirm-down", "delete"].map((verb) => `remote ${verb}`),
-  ...["get", "sync", "test", "promote", "failback", "delete"].map((verb) => `replica ${verb}`),
-  ...["vm replicate", "vm switchover"],
+  ...["get", "sync", "verify", "test", "promote", "failback", "delete"].map((verb) => `replica ${verb}`),
+  ...["vm replicate", "vm switchover", "vm release"],
   "vm rescan",
   "launch", // its examples would download from the internet; see features/launch/
   ...["vm exec", "vm cp", "vm port-forward"], // features/tunnels/

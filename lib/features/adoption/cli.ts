@@ -23,7 +23,7 @@ export const ADOPTION_CLI: CliFeature = {
       YES_FLAG,
     ],
     examples: [{
-      command: "virtx storage adopt /var/lib/libvirt/images --dry-run",
+      command: "virtx storage adopt /var/lib/libvirt/images --host virt1 --dry-run",
       summary: "It would become the pool /vms/ds/images",
     }],
     load: () => import("./cli/storage_adopt.ts"),
