@@ -28,6 +28,7 @@ const PORTS = times(64, (n) => `${20_000 + 2 * n}`);
 const rule = (n: number): object => (
   { direction: "in", protocol: "tcp", ports: PORTS, remote: address(n), description: "x".repeat(200) }
 );
+const SCOPE = { hosts: uuids(64), networks: words(64, "bridge=br", 22), firewalls: words(64, "g", 32) };
 
 /** The body of each PUT. */
 const LARGEST: Readonly<Record<string, object>> = {
@@ -51,6 +52,7 @@ const LARGEST: Readonly<Record<string, object>> = {
     schedule: "02:30",
     keep: { daily: 7 },
     exclude: uuids(1_000),
+    only: uuids(1_000, 1_000),
   },
   "/snapshot-jobs/{name}": {
     selector: {},
@@ -66,7 +68,7 @@ const LARGEST: Readonly<Record<string, object>> = {
     only: times(100, () => "pool_full"),
     except: times(100, () => "backup_*"),
   },
-  "/tokens/{name}": { scope: { hosts: uuids(64) } },
+  "/tokens/{name}": { scope: SCOPE },
   "/oidc": {
     issuer: "https://127.0.0.1:8443",
     keys: "https://127.0.0.1:8443/keys",
@@ -76,10 +78,10 @@ const LARGEST: Readonly<Record<string, object>> = {
     groups: ["b", ...words(99, "g", 32)].map((name) => ({
       name,
       role: "operator",
-      scope: { hosts: uuids(64) },
+      scope: SCOPE,
     })),
   },
-  "/oidc/groups/{name}": { role: "viewer", scope: { hosts: uuids(64) } },
+  "/oidc/groups/{name}": { role: "viewer", scope: SCOPE },
 };
 /** An overlay has no gateways. */
 const BRIDGED = {
@@ -127,6 +129,7 @@ Deno.test("objects of the largest size are stored and enforced", async (t) => {
     to: ["ops@example.org"],
   });
   await daemon.json("PUT", "/networks/bridged", BRIDGED);
+  for (const name of SCOPE.firewalls) await daemon.json("PUT", `/firewalls/${name}`, {});
   for (const [route, body] of Object.entries(LARGEST)) {
     await t.step(route, async () => {
       const path = route.replace("{name}", "b").replace("{uuid}", host);
@@ -141,8 +144,7 @@ Deno.test("objects of the largest size are stored and enforced", async (t) => {
 
   const extras = times(EXTRA_IPS_MAX, (n) => `10.77.1.${n}`);
   await t.step("a NIC and its forwards", async () => {
-    const groups = words(NIC_GROUPS_MAX - 1, "g", 32);
-    for (const name of groups) await daemon.json("PUT", `/firewalls/${name}`, {});
+    const groups = SCOPE.firewalls.slice(0, NIC_GROUPS_MAX - 1);
     await a.must(
       "virtx vm create --name full --cpu-model maximum --memory 64MiB --disk size=1MiB --start " +
         `--net b,mac=52:54:00:00:00:01,firewall=b+${groups.join("+")},extra-ips=${extras.join("+")}`,

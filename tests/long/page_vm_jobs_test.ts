@@ -185,6 +185,10 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     assert.equal(await field("Priority").inputValue(), "7");
     await cli.must("virtx ha enable dns --priority 8 --accept-no-watchdog");
     await ui.isRefused(/Someone else has changed this/);
+    await ui.fill({ "After a failure": "Do not restart it" });
+    await ui.isRefused(/Someone else has changed this/);
+    await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
+    await ui.press("Change high availability");
     await ui.submit({ "After a failure": "Do not restart it" });
     assert.deepEqual(await priorities(), []);
   });

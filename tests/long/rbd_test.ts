@@ -402,6 +402,34 @@ test("data: the trash restores an image with its snapshots, never over another, 
   assert.equal(await native.trash.find(first), undefined);
 });
 
+test("sparsify frees zeros, keeps data and snapshots, and can be aborted", async (ceph) => {
+  await using host = await hostOn(ceph);
+  const { native } = host;
+  const path = await host.create("sparse", { size: 64 });
+  const usedMiB = async () => (await native.content(path)).physicalMiB;
+  const io = (image: string, flags: string[], ...commands: string[]) =>
+    must([
+      ...["qemu-io", "-f", "raw", ...flags, ...commands.flatMap((command) => ["-c", command])],
+      `rbd:${CEPH_POOL}/${image}:conf=${ceph.config}`,
+    ]);
+  await io("sparse", [], "write -P 7 0 8M");
+  await native.snapshots.take(path, "before");
+  await io("sparse", [], "write -P 0 4M 60M");
+  assert.equal(await usedMiB(), 64);
+
+  await assert.rejects(native.sparsify(path, (share) => assert.ok(share < 0.25, "give way")), /give way/);
+  assert.ok(await usedMiB() >= 44, "it has stopped early");
+  await native.sparsify(path, () => {});
+  assert.equal(await usedMiB(), 4);
+  await io("sparse", ["-r"], "read -P 7 0 4M", "read -P 0 4M 60M");
+  await io("sparse@before", ["-r"], "read -P 7 0 8M");
+
+  // An incremental backup must still learn of the data that zeros have replaced.
+  await native.snapshots.take(path, "after");
+  const changes = (await Array.fromAsync(native.snapshots.changes(path, "before", "after"))).flat();
+  assert.ok(changes.some(({ offset, length }) => offset <= 4 << 20 && offset + length >= 8 << 20));
+});
+
 test("faults: each wrong login names its cause", async (ceph) => {
   await using host = await hostOn(ceph);
   const { native } = host, { url, key } = ceph.login, pool = parsePoolUrl(url);
@@ -508,6 +536,7 @@ test("faults: a pool at either quota counts as full", async (ceph) => {
   await until("room", async () => !(await ceph.run("ceph", "health")).includes("full") || undefined, 60_000);
 });
 
+// Must be the last test: it leaves the pool full.
 test("faults: it outlasts silent monitors, silent OSDs and a full pool", async (ceph) => {
   await using host = await hostOn(ceph);
   const { storage, native } = host, path = await host.create("filler");
@@ -541,32 +570,4 @@ test("faults: it outlasts silent monitors, silent OSDs and a full pool", async (
   await deleteDisk(storage, path, mark);
   await storage.trash.empty(numberedUuid(1));
   assert.equal(await native.trash.find({ path, mark }), undefined);
-});
-
-test("sparsify frees zeros, keeps data and snapshots, and can be aborted", async (ceph) => {
-  await using host = await hostOn(ceph);
-  const { native } = host;
-  const path = await host.create("sparse", { size: 64 });
-  const usedMiB = async () => (await native.content(path)).physicalMiB;
-  const io = (image: string, flags: string[], ...commands: string[]) =>
-    must([
-      ...["qemu-io", "-f", "raw", ...flags, ...commands.flatMap((command) => ["-c", command])],
-      `rbd:${CEPH_POOL}/${image}:conf=${ceph.config}`,
-    ]);
-  await io("sparse", [], "write -P 7 0 8M");
-  await native.snapshots.take(path, "before");
-  await io("sparse", [], "write -P 0 4M 60M");
-  assert.equal(await usedMiB(), 64);
-
-  await assert.rejects(native.sparsify(path, (share) => assert.ok(share < 0.25, "give way")), /give way/);
-  assert.ok(await usedMiB() >= 44, "it has stopped early");
-  await native.sparsify(path, () => {});
-  assert.equal(await usedMiB(), 4);
-  await io("sparse", ["-r"], "read -P 7 0 4M", "read -P 0 4M 60M");
-  await io("sparse@before", ["-r"], "read -P 7 0 8M");
-
-  // An incremental backup must still learn of the data that zeros have replaced.
-  await native.snapshots.take(path, "after");
-  const changes = (await Array.fromAsync(native.snapshots.changes(path, "before", "after"))).flat();
-  assert.ok(changes.some(({ offset, length }) => offset <= 4 << 20 && offset + length >= 8 << 20));
 });
