@@ -74,9 +74,12 @@ export class NetworkGrants {
     return [...new Set([...user.scope?.networks ?? [], ...managed])];
   }
 
-  /** Checks the scope that an administrator gives. @throws VirtxError conflict, invalid */
-  async requireGrantable(scope: VmScope = {}): Promise<void> {
-    if (!hasGrants(scope)) return;
+  /** Checks the scopes that an administrator gives. @throws VirtxError conflict, invalid */
+  async requireGrantable(...scopes: readonly (VmScope | undefined)[]): Promise<void> {
+    if (!scopes.some((scope = {}) => hasGrants(scope))) return;
+    const granted = (kind: "networks" | "firewalls"): readonly string[] => [
+      ...new Set(scopes.flatMap((scope) => scope?.[kind] ?? [])),
+    ];
     // They would reject the user, and erase it from the access list at their next change.
     const [older] = this.o.olderHosts();
     if (older !== undefined) {
@@ -85,14 +88,14 @@ export class NetworkGrants {
         `Cannot restrict networks or allow file restores until host "${older}" is upgraded`,
       );
     }
-    for (const name of scope.networks?.filter((grant) => NETWORK_NAME.test(grant)) ?? []) {
+    for (const name of granted("networks").filter((grant) => NETWORK_NAME.test(grant))) {
       if (await this.#ask((networks) => networks.permissionsOf(name))) continue;
       throw new VirtxError(
         "invalid",
         `There is no managed network "${name}"; for a bridge, write bridge=${name}`,
       );
     }
-    for (const name of scope.firewalls ?? []) {
+    for (const name of granted("firewalls")) {
       if (await this.#ask((networks) => networks.hasFirewall(name))) continue;
       throw new VirtxError("invalid", `There is no firewall group "${name}"`);
     }

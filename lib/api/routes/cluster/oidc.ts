@@ -50,7 +50,7 @@ export function addOidcOperations(
     return { issuer: found.issuer, keys: found.keys };
   };
   const set = async ({ client_secret: value, ...options }: OidcOptions, by: string, mode: Mode = {}) => {
-    for (const { scope } of options.groups ?? []) await o.grants.requireGrantable(scope);
+    await o.grants.requireGrantable(...options.groups?.map(({ scope }) => scope) ?? []);
     const next = { ...options, ...await locate(options) };
     if (value) {
       await setSettings(next, { ...mode, ...DRY_RUN });
