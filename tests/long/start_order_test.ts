@@ -23,7 +23,10 @@ Deno.test("every way to start VMs follows their start order, also if its client 
     uuids.set(name, (await desk.must(`virtx vm create -q --name ${name} ${flags}`)).trim());
   }
   const untilRunning = (n: number, name: string): Promise<void> =>
-    sites.desk(n).shows(`sleep 0.5; virsh domstate ${uuids.get(name)}`, /running/);
+    sites.desk(n).shows(`sleep 0.5; virsh domstate ${uuids.get(name)}`, /running/).catch(async (cause) => {
+      const { stdout } = await sites.desk(n).sh("virtx vm list; virtx operation list -o yaml --limit 10");
+      throw new Error(`${name} does not run on host ${n}:\n${stdout}`, { cause });
+    });
   /** By the start times of the QEMU processes on a host. */
   const requireOrder = async (n: number): Promise<void> => {
     const [db = 0, app = 0, cache = 0] = await Array.fromAsync(START_ORDER, async (name) => {

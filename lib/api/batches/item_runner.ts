@@ -3,6 +3,7 @@ import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import type { HostList, MigrationVerdict } from "../../model/api.gen.ts";
 import { type BatchRoute, MIGRATE_ROUTE } from "../../model/batch.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
+import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { COLD_MIGRATION } from "../../model/vm.ts";
 import { mayLackMemory, startPlaced } from "../../placement/placed_start.ts";
@@ -38,8 +39,12 @@ export class ItemRunner {
     const { requests, vmOf } = this.#o;
     const { uuid, route, body, place, host: pinned } = item;
     const start = (): Promise<Completion> => this.#send(index, { route, uuid, body });
+    // If this host's view is behind, the VM must still start on no other host than the named one.
+    const startUnseen = (own?: string): Promise<Completion> =>
+      pinned && pinned !== own ? this.#moveAndStart(index, item, own, pinned) : start();
     const queued = vmOf(uuid);
-    if (queued === undefined || !(place || pinned)) return await turn(start);
+    if (!(place || pinned)) return await turn(start);
+    if (queued === undefined) return await turn(() => startUnseen(vmOf(uuid)?.host));
     const { isTight, queue } =
       await (this.#placing ??= requests.read<HostList>("/hosts").then(({ items }) => {
         const hosts = new Map(items.map(({ uuid, fields }) => [uuid, { ...fields, uuid }]));
@@ -54,7 +59,8 @@ export class ItemRunner {
     await queue.run(queued, (isCrowded) =>
       turn(() => {
         const vm = vmOf(uuid);
-        if (vm === undefined || !OFF.includes(vm.runstate)) return start();
+        if (vm === undefined || vm.runstate === Runstate.none) return startUnseen(vm?.host);
+        if (!OFF.includes(vm.runstate)) return start();
         const where = {
           own: vm.host,
           pinned,
@@ -70,7 +76,12 @@ export class ItemRunner {
       }));
   }
 
-  async #moveAndStart(index: number, item: BatchItem, from: string, host: string): Promise<Completion> {
+  async #moveAndStart(
+    index: number,
+    item: BatchItem,
+    from: string | undefined,
+    host: string,
+  ): Promise<Completion> {
     const { uuid, body: start = {} } = item;
     const body = {
       ...COLD_MIGRATION,
