@@ -20,7 +20,7 @@ import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 const STATE = `
 find /vms /var/lib/virtxd /etc/libvirt/qemu -type f \\
   -not -path '/vms/lock/*' -not -path '*/audit/*' -not -path '*/alive/*' -not -path '*/history/*' -not -path '*/ha/hosts/*' \\
-  -not -path '*/restic/*' -not -path '*/work-slots/*' -not -name objects.json -not -path '*/bases/*' -not -path '*/index/*' -not -name 'seen-*' -not -name '*.tmp' | sort | xargs -r cksum 2> /dev/null | sed '\\, /vms/xml/,s/^[0-9]*//'
+  -not -path '*/restic/*' -not -path '*/work-slots/*' -not -name objects.json -not -name heartbeats -not -path '*/bases/*' -not -path '*/index/*' -not -name 'seen-*' -not -name '*.tmp' | sort | xargs -r cksum 2> /dev/null | sed '\\, /vms/xml/,s/^[0-9]*//'
 virsh list --all`;
 
 /** Dry runs with an answer of their own have their own tests. */

@@ -81,7 +81,7 @@ const LARGEST: Readonly<Record<string, object>> = {
       scope: SCOPE,
     })),
   },
-  "/oidc/groups/{name}": { role: "viewer", scope: SCOPE },
+  "/oidc/groups/{name}": { role: "operator", scope: SCOPE },
 };
 /** An overlay has no gateways. */
 const BRIDGED = {

@@ -110,21 +110,31 @@ Deno.test("restores on bad days", async (t) => {
   await cluster.startDaemon(2, before);
   await cluster.complete();
 
-  await t.step("both versions extend and restore one chain", async () => {
-    for (const flag of ["--full", "", ""]) {
-      if (!flag) await vm.migrate();
+  await t.step("both versions back up one VM, and the older one restores each chain", async () => {
+    const backUp = async (flag = ""): Promise<void> => {
       await vm.write();
       await vm.must(`vm backup ${flag}`);
-    }
-    const chain = (await vm.backups()).slice(-3).map((
-      { disks, checksums },
-    ) => [!!disks[0]?.parent, checksums]);
-    assert.deepEqual(chain, [[false, true], [true, false], [true, false]]);
-    await vm.must("backup verify");
-    await two.must("virtx backup restore known --name copy --host virt2");
-    await cluster.agreed();
-    await Object.assign(await vm.copy("copy"), { at: 2 }).check("by the older version");
-    await remove("copy");
+    };
+    const restoreOnOlder = async (): Promise<void> => {
+      await vm.must("backup verify");
+      await two.must("virtx backup restore known --name copy --host virt2");
+      await cluster.agreed();
+      await Object.assign(await vm.copy("copy"), { at: 2 }).check("by the older version");
+      await remove("copy");
+    };
+    await backUp("--full");
+    await vm.migrate();
+    await backUp();
+    await restoreOnOlder();
+    // That version records no disk IDs, and an increment is never paired with its base by path.
+    await vm.migrate();
+    await backUp();
+    await backUp();
+    const backups = (await vm.backups()).slice(-4);
+    const chain = backups.map(({ disks, checksums }) => [!!disks[0]?.parent, checksums]);
+    assert.deepEqual(chain, [[false, true], [true, false], [false, true], [true, true]]);
+    assert.equal(backups[2]?.disks[0]?.why, "there is no backup to build on");
+    await restoreOnOlder();
   });
 
   await t.step("a deleted VM can go to an older host, but prefers an upgraded one", async () => {
