@@ -78,7 +78,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     );
     const changed = new Set(before).symmetricDifference(new Set(await state()));
     assert.deepEqual([...changed], [], request);
-    if (refusal === undefined) assert.equal(status, 204, request);
+    const hasPreview = request.includes("/directories");
+    if (refusal === undefined) assert.equal(status, hasPreview ? 200 : 204, request);
     return refusal;
   }
 
@@ -107,6 +108,18 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   const uuid = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: one });
   const vm = `/vms/${uuid}`;
   await cluster.agreed();
+
+  await step("tags, batches, adoption and cluster tests", async () => {
+    await passes(`POST ${vm}/tags`, { set: [{ name: "env", value: "prod" }] });
+    await fails(`PUT /batches/${nobody}`, { mode: "stop" }, /no_such_operation/);
+    const directory = "/var/lib/libvirt/images";
+    await lab.host(1).exec(["mkdir", "-p", directory]);
+    await passes(`POST /hosts/${one}/directories`, { directory });
+    await passesOnce(`DELETE /hosts/${one}/directories?directory=${directory}`, null, /adopted/);
+    await fails("POST /cluster/tests", { hosts: [nobody] }, /host/);
+    assert.equal(await dry("POST /cluster/tests", {}), undefined);
+    await passes("DELETE /blocked-connections");
+  });
 
   await step("run states", async () => {
     await fails(`POST ${vm}/runstate/reset`, null, /wrong_state/);
@@ -141,6 +154,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`POST ${vm}/backups/test?name=20200101-000000`, null, /no_such_backup/);
     await fails(`DELETE ${vm}/backups?name=${first.answer.name}`, null, /builds on it/);
     await passesOnce(`DELETE ${vm}/backups?name=${second.answer.name}`, null, /no_such_backup/);
+    await passes(`POST ${vm}/backups`);
+    await passesOnce(`POST ${vm}/backups/fold?name=${first.answer.name}`, null, /no_such_backup/);
     await fails(`DELETE /operations/${first.operation}`, null, /operation_ended/);
     await passesOnce(`DELETE ${vm}/runstate/boot`, { force: 2 }, /wrong_state/);
     await passes(`POST ${vm}/snapshots/revert`, { name: "a" });
@@ -336,6 +351,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`PUT /vms/${nobody}/replication`, { remote: "b" }, /no_such_vm/);
     await fails(`POST /vms/${nobody}/switchover`, {}, /no_such_vm/);
     await fails(`POST /replicas/${nobody}/sync`, null, /not replicated/);
+    await fails(`POST /replicas/${nobody}/verify`, null, /not replicated/);
+    await fails(`DELETE /remote-vms/${nobody}`, null, /remote/);
     await fails(`POST /replicas/${nobody}/promote`, {}, /not_found/);
     await fails(`POST /replicas/${nobody}/test`, {}, /no replica here/);
     await fails(`POST /replicas/${nobody}/failback`, null, /not replicated/);

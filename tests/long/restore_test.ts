@@ -116,7 +116,6 @@ Deno.test("restores on bad days", async (t) => {
       await vm.must(`vm backup ${flag}`);
     };
     const restoreOnOlder = async (): Promise<void> => {
-      await vm.must("backup verify");
       await two.must("virtx backup restore known --name copy --host virt2");
       await cluster.agreed();
       await Object.assign(await vm.copy("copy"), { at: 2 }).check("by the older version");
@@ -134,6 +133,7 @@ Deno.test("restores on bad days", async (t) => {
     const chain = backups.map(({ disks, checksums }) => [!!disks[0]?.parent, checksums]);
     assert.deepEqual(chain, [[false, true], [true, false], [false, true], [true, true]]);
     assert.equal(backups[2]?.disks[0]?.why, "there is no backup to build on");
+    await vm.must("backup verify");
     await restoreOnOlder();
   });
 

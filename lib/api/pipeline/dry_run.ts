@@ -9,7 +9,8 @@ import type { Operation, OperationHandler } from "./operation.ts";
 
 const PARAMETER = {
   dry_run: z.enum(["true", "false"]).optional().openapi({
-    description: "true: only check it, and change nothing. The answer is 204, or the error of the change",
+    description:
+      "true: only check it, and change nothing. The answer is 204, a preview, or the error of the change",
   }),
 };
 const ONLY_PARAMETER = z.strictObject(PARAMETER);
