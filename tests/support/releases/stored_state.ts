@@ -4,7 +4,7 @@ import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
-import { IMAGES, OldHost, POOL } from "../../long/features/adoption/old_host.ts";
+import { IMAGES, OldHost, POOL } from "../../lab/support/old_host.ts";
 import { isSince } from "./recordings.ts";
 import { PROXMOX_FILES, untilCopied } from "./session_lines.ts";
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { IMAGES, OldHost, POOL } from "../../../long/features/adoption/old_host.ts";
+import { IMAGES, OldHost, POOL } from "../../support/old_host.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { LabCluster } from "../../support/lab_cluster.ts";
 import { TestLab } from "../../support/test_lab.ts";

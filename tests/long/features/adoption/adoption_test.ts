@@ -5,7 +5,7 @@ import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { HALTABLE, haltAt } from "../../../lab/support/victim.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
-import { IMAGES, OldHost, POOL } from "./old_host.ts";
+import { IMAGES, OldHost, POOL } from "../../../lab/support/old_host.ts";
 
 Deno.test("an existing libvirt host is adopted in place", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });

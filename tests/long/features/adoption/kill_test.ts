@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { Victim } from "../../../lab/support/victim.ts";
-import { IMAGES, OldHost, POOL } from "./old_host.ts";
+import { IMAGES, OldHost, POOL } from "../../../lab/support/old_host.ts";
 
 const ADOPT = `virtx storage adopt ${IMAGES} --yes`;
 const UNDO = `${ADOPT} --undo`;

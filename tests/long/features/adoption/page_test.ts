@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { PageJobs } from "../../../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../../../lab/support/page_lab.ts";
-import { IMAGES, OldHost, POOL } from "./old_host.ts";
+import { IMAGES, OldHost, POOL } from "../../../lab/support/old_host.ts";
 
 Deno.test("the web UI adopts a directory", async (t) => {
   await using lab = await pageLab(2);

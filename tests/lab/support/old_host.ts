@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { LabHost } from "../../../../scripts/lab/host.ts";
-import { until } from "../../../../scripts/lab/until.ts";
+import type { LabHost } from "../../../scripts/lab/host.ts";
+import { until } from "../../../scripts/lab/until.ts";
 
 export const IMAGES = "/var/lib/libvirt/images";
 export const POOL = "/vms/ds/images";
