@@ -19,7 +19,7 @@ const PASSING: readonly string[] = [
   ...["unreachable", "away", "inactive", "libvirt"],
   ...["memory", "hugepages", "defined"],
   // A host that has just booted answers before these are ready.
-  ...["storage", "leases", "network"],
+  ...["storage", "leases", "network", "bridge"],
 ];
 
 /**

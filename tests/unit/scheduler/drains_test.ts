@@ -236,9 +236,11 @@ Deno.test("each VM gets the mildest treatment that works and that its policy all
 });
 
 Deno.test("a drain waits for a host that has just booted, instead of shutting a guest down", async () => {
-  const scene = new Scene({ a: { policy: "restart", briefObstacles: ["storage", "leases", "network"] } });
-  await scene.drain();
-  assert.deepEqual(await scene.reaches("drained"), { a: "moved" });
+  for (const network of ["network", "bridge"]) {
+    const scene = new Scene({ a: { policy: "restart", briefObstacles: ["storage", "leases", network] } });
+    await scene.drain();
+    assert.deepEqual(await scene.reaches("drained"), { a: "moved" });
+  }
 });
 
 Deno.test("a drain that ignores memory limits restarts a guest on a full host", async () => {
