@@ -58,7 +58,7 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
     await one.shows("firewall-cmd --state 2>&1", /^running/);
     const said = await refusal(one, LAUNCH);
     assert.match(said, /^Warning: this host has no KVM/m);
-    const command = /firewalld .* drops guests' DHCP requests; run (.*)/.exec(said)?.[1];
+    const command = /firewalld .* drops guests' DHCP requests; run (.*) \(request /.exec(said)?.[1];
     assert.ok(command, said);
     assert.equal(await one.must("virtx network list -o name"), "");
     await one.must("virtx network create lan");

@@ -170,7 +170,7 @@ Deno.test("the kernel logs in with CHAP, finds new LUNs, and logs out unless the
   await Deno.copyFile("/usr/sbin/iscsiadm", "/tmp/iscsiadm");
   await Deno.writeTextFile(
     "/usr/sbin/iscsiadm",
-    '#!/bin/sh\necho "$@" >>/tmp/calls\nexec /tmp/iscsiadm "$@"\n',
+    '#!/bin/sh\necho "$@" >>/tmp/iscsiadm.calls\nexec /tmp/iscsiadm "$@"\n',
   );
   using libc = Libc.open();
   const devices = new BlockDevices(libc, ["/dev/*"]);
@@ -226,6 +226,6 @@ Deno.test("the kernel logs in with CHAP, finds new LUNs, and logs out unless the
   await sessions.logout(node);
   await luns(0);
   assert.equal(await records(), "");
-  const calls = await Deno.readTextFile("/tmp/calls");
+  const calls = await Deno.readTextFile("/tmp/iscsiadm.calls");
   assert.ok(calls.includes("--login") && !calls.includes(PASSWORD));
 });
