@@ -127,6 +127,11 @@ export class RealHost extends LabHost {
     return ["ssh", "-N", "-L", `${local}:${remote}`, ...this.#access(), `root@${this.address}`];
   }
 
+  /** The last lines of the serial console. Only they tell why a kernel has stopped. */
+  async consoleTail(): Promise<string> {
+    return await must(["tail", "--lines=100", `${this.directory}/console.log`]);
+  }
+
   override async command(argv: readonly string[]): Promise<string[]> {
     await this.realm(); // fails if the host is down
     return [

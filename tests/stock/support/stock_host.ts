@@ -65,10 +65,18 @@ export class StockHost extends Desk implements AsyncDisposable {
     } catch (error) {
       const logs = await this.must(`${journal} | grep 'apparmor="DENIED"' | tail -n 20
         ${journal} -n 60 -u virtxd -u libvirtd -u sanlock -u wdmd
-        ls -t /var/log/libvirt/qemu/*.log | head -n 1 | xargs -r tail -n 8`).catch(String);
+        ls -t /var/log/libvirt/qemu/*.log | head -n 1 | xargs -r tail -n 8`).catch((cause) =>
+        this.#console(cause)
+      );
       print(`${Deno.inspect(error)}\nLogs of ${this.host.name}:\n${logs}\n`);
       throw error;
     }
+  }
+
+  /** What can still be learned of a host that no longer responds. */
+  async #console(cause: unknown): Promise<string> {
+    assert.ok(this.host instanceof RealHost);
+    return `${cause}\nIts console:\n${await this.host.consoleTail()}`;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
