@@ -300,7 +300,10 @@ Deno.test("a token's scope holds for OpenTofu", async () => {
   await tofu.assertNoChanges();
 
   await tofu.write(vm("one") + vm("two"), "vms.tf");
-  assert.match(await tofu.fails("tofu plan"), /Cannot create vm "two".*token/);
+  assert.match(
+    await tofu.fails("tofu plan"),
+    /Cannot create vm "two".*VM quota exceeded: 1 requested, 0 of 1 left/,
+  );
 
   // A successor does not count beside its predecessor, and only a dry run may name one.
   await tofu.write(vm("one"), "vms.tf");
