@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ErrorKind, errorMessage, VirtxError } from "../model/error.ts";
+import { errnoCode } from "../posix/errno.ts";
 
 /** Why the daemon could not start, and what to do about it. */
 export class StartFailure extends Error {
@@ -16,9 +17,10 @@ export async function step<T>(hint: string, task: () => T | Promise<T>): Promise
     return await task();
   } catch (error) {
     if (error instanceof StartFailure) throw error;
-    const expected = error instanceof VirtxError ? error.kind : systemFailure(error);
-    if (expected === undefined || expected === "internal") throw error;
-    throw new StartFailure(expected, errorMessage(error), hint, error);
+    const kind = error instanceof VirtxError ? error.kind : systemFailure(error) ?? "internal";
+    // A failed system call, as on a full disk or a stale mount, is no defect either.
+    if (kind === "internal" && errnoCode(error) === undefined) throw error;
+    throw new StartFailure(kind, errorMessage(error), hint, error);
   }
 }
 
