@@ -16,7 +16,8 @@ const PORT = 8080;
 const DEFINED = 1000;
 const STARTS = 5;
 /** After this time, the daemon has freed the memory that only its start needed. */
-const SETTLED_MS = 3_000;
+const SETTLED_MS = 65_000;
+const BETWEEN_STARTS_MS = 3_000;
 
 /**
  * The built executable on a lab host: the time from its start until it is ready, and its memory.
@@ -31,13 +32,13 @@ const bench: Bench = async ({ skip }) => {
   {
     await using _first = await LabDaemon.start(host); // Unpacks the runtime, which is done once on a host.
   }
-  const empty = await median(() => startDaemon(host));
+  const empty = await measure((restMs) => startDaemon(host, restMs));
   {
     await using bed = await TestBed.open(host, "qemu+unix:///system");
     await bed.define(DEFINED);
   }
-  const full = await median(() => startDaemon(host));
-  const bare = await median(() => startRuntime(host));
+  const full = await measure((restMs) => startDaemon(host, restMs));
+  const bare = await measure((restMs) => startRuntime(host, restMs));
   return [
     row("start to ready, 1,000 domains", full.ms, "ms", "the empty daemon", empty.ms, 500),
     row("start to ready, no domains", empty.ms, "ms", "the bare runtime", bare.ms),
@@ -64,14 +65,15 @@ function row(
   return { name, value, unit, comparedTo, comparedValue: other, ratio: value / other, ...target };
 }
 
-async function median(start: () => Promise<Start>): Promise<Start> {
+/** The median time of all starts, and the memory of the last, which is left to settle. */
+async function measure(start: (restMs: number) => Promise<Start>): Promise<Start> {
   const starts: Start[] = [];
-  for (let n = 0; n < STARTS; n++) starts.push(await start());
-  const of = (figure: keyof Start) => percentile(starts.map((one) => one[figure]), 0.5);
-  return { ms: of("ms"), rssMiB: of("rssMiB") };
+  for (let n = 1; n < STARTS; n++) starts.push(await start(BETWEEN_STARTS_MS));
+  const last = await start(SETTLED_MS);
+  return { ms: percentile([...starts, last].map(({ ms }) => ms), 0.5), rssMiB: last.rssMiB };
 }
 
-async function startDaemon(host: LabHost): Promise<Start> {
+async function startDaemon(host: LabHost, restMs: number): Promise<Start> {
   const argv = ["/usr/local/bin/virtxd", "--domain-type", "qemu"];
   const began = performance.now();
   await using process = await HostProcess.spawn(host, [
@@ -89,7 +91,7 @@ async function startDaemon(host: LabHost): Promise<Start> {
     20_000,
     2,
   );
-  return await settled(process, began);
+  return await settled(process, began, restMs);
 }
 
 async function isReady(url: string): Promise<boolean> {
@@ -103,16 +105,16 @@ async function isReady(url: string): Promise<boolean> {
 }
 
 /** The runtime that the executable carries, with a program that does nothing. */
-async function startRuntime(host: LabHost): Promise<Start> {
+async function startRuntime(host: LabHost, restMs: number): Promise<Start> {
   const runtime = await findRuntime(host);
   const began = performance.now();
   await using process = await spawnRuntime(host, runtime);
   await until("the runtime to start", () => Promise.resolve(process.output !== "" || undefined), 20_000, 2);
-  return await settled(process, began);
+  return await settled(process, began, restMs);
 }
 
-async function settled({ pid }: HostProcess, began: number): Promise<Start> {
+async function settled({ pid }: HostProcess, began: number, restMs: number): Promise<Start> {
   const ms = performance.now() - began;
-  await delay(SETTLED_MS);
+  await delay(restMs);
   return { ms, rssMiB: await residentMiB(pid) };
 }
