@@ -49,11 +49,13 @@ export async function startNfsDaemon(prepare: (root: string) => Promise<unknown>
     DENO_DIR=/run/deno ${VIRTXD.join(" ")} --insecure --listen 0.0.0.0:8080 \\
       --libvirt-uri test:///default --serf-rpc none || echo EXITED &`);
   const isReady = async (): Promise<true | undefined> => {
+    // With its slow clock, the guest renews its lease too late, and the server then answers with EIO.
+    await guest.must("stat --file-system /vms");
     const log = await Deno.readTextFile(`${guest.share}/virtxd.log`);
     if (log.includes("EXITED")) throw new Error(log);
     return log.includes('"msg":"ready"') || undefined;
   };
-  await until("virtxd to be ready", isReady, PATIENCE_MS, 1_000);
+  await until("virtxd to be ready", isReady, PATIENCE_MS, 5_000);
   const held = starting.move();
   return {
     exported,
