@@ -6,6 +6,7 @@ import { machineType } from "../domain_xml/build.ts";
 import { parseDomainCapabilities } from "../domain_xml/host/domain_capabilities.ts";
 import { domainTypeOf } from "../host/local_host.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
+import { hasDefect } from "../model/engine_defects.ts";
 import { VirtxError } from "../model/error.ts";
 import { Firmware } from "../model/enums.ts";
 import { installCommand } from "../posix/distribution.ts";
@@ -14,9 +15,6 @@ import type { Problem } from "../setup/problems.ts";
 import { autostartProblems } from "./autostart_problems.ts";
 import { cpuProblems } from "./cpu_problems.ts";
 import { enableKvm } from "../host/emulation.ts";
-
-/** QEMU 9.0 in the format of virConnectGetVersion. */
-const QEMU_9 = 9_000_000;
 
 /**
  * What libvirt and QEMU cannot do on this host, or should not. That libvirt is away is reported elsewhere.
@@ -54,10 +52,10 @@ export async function capabilityProblems(
   const virttype = domainTypeOf(hypervisor.driver, capabilities, domainType);
   const problems: Problem[] = [];
   if (virttype === "qemu" && domainType === "auto") {
-    // Before QEMU 9.0, the emulator could miss pages that a guest writes during a migration. KVM does not.
-    const flaw = await hypervisor.hypervisorVersion() < QEMU_9 ? " and can crash after a live migration" : "";
+    const canCrash = hasDefect("qemu_emulated_migration", await hypervisor.hypervisorVersion());
+    const risk = canCrash ? " and can crash after a live migration" : "";
     problems.push({
-      what: `VMs are emulated, which is slow${flaw}: this host has no /dev/kvm`,
+      what: `VMs are emulated, which is slow${risk}: this host has no /dev/kvm`,
       todo: enableKvm(libc),
     });
   }

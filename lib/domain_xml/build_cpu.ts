@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { hasFeature } from "../model/engine_features.ts";
 import { type Cpudef, vcpus, type Vmdef } from "../model/vm.ts";
-import { type DomainContext, libvirtAtLeast } from "./context.ts";
+import type { DomainContext } from "./context.ts";
 import { element, type XmlElement } from "./xml/element.ts";
 import { MEMORY_SLOTS } from "./max_memory.ts";
 
@@ -54,8 +55,8 @@ export function cpuElement(def: Vmdef, context: DomainContext): XmlElement {
  * fixed if QEMU's default is too small.
  */
 function maxPhysicalAddress(bits: number, context: DomainContext): readonly XmlElement[] {
-  if (context.arch !== "x86_64" || !libvirtAtLeast(context, 8, 7)) return [];
-  if (context.domainType === "kvm" && libvirtAtLeast(context, 9, 3)) {
+  if (context.arch !== "x86_64" || !hasFeature("libvirt_address_width", context.libvirtVersion)) return [];
+  if (context.domainType === "kvm" && hasFeature("libvirt_address_width_limit", context.libvirtVersion)) {
     return [element("maxphysaddr", { mode: "passthrough", limit: bits })];
   }
   return bits > DEFAULT_ADDRESS_BITS ? [element("maxphysaddr", { mode: "emulate", bits })] : [];

@@ -29,8 +29,3 @@ export interface DomainContext {
    */
   readonly seed?: string | undefined;
 }
-
-/** Whether libvirt has at least that version. */
-export function libvirtAtLeast(context: DomainContext, major: number, minor: number): boolean {
-  return context.libvirtVersion >= major * 1_000_000 + minor * 1_000;
-}

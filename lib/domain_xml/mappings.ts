@@ -3,9 +3,10 @@
  * The mappings of a VM (model/cluster/mapping.ts). Its definition only has their names, so it gives nothing
  * of a host to whoever can write one. The devices are added to the XML of each start.
  */
+import { hasFeature } from "../model/engine_features.ts";
 import { isDeepStrictEqual } from "node:util";
 import { addressBitsOf } from "./build_cpu.ts";
-import { type DomainContext, libvirtAtLeast } from "./context.ts";
+import type { DomainContext } from "./context.ts";
 import { XmlDocument, type XmlNode } from "./xml/document.ts";
 import { attribute, child, children, descend, element, type XmlElement } from "./xml/element.ts";
 import { readMaxMemory } from "./max_memory.ts";
@@ -114,7 +115,10 @@ function connectUsb(devices: XmlNode): void {
  * that other tools have set stays: some IOMMUs are narrower than their CPU.
  */
 function widenAddresses(domain: XmlNode, context: DomainContext): void {
-  if (attribute(domain, "type") !== "kvm" || context.arch !== "x86_64" || !libvirtAtLeast(context, 8, 7)) {
+  if (
+    attribute(domain, "type") !== "kvm" || context.arch !== "x86_64" ||
+    !hasFeature("libvirt_address_width", context.libvirtVersion)
+  ) {
     return;
   }
   const cpu = domain.child("cpu"), width = cpu?.child("maxphysaddr");

@@ -3,11 +3,12 @@
  * Performance defaults, and the settings that override them. A definition only shows what somebody has
  * chosen, so the metadata tells choices from defaults. Only new and modernized VMs get defaults.
  */
+import { hasFeature } from "../model/engine_features.ts";
 import { NetModel } from "../model/enums.ts";
 import { AIO_MODES } from "../model/hardware.ts";
 import { isKeptNet } from "../model/definition/kept.ts";
 import { allDisks, type Disk, type Net, vcpus, type Vmdef } from "../model/vm.ts";
-import { type DomainContext, libvirtAtLeast } from "./context.ts";
+import type { DomainContext } from "./context.ts";
 import type { XmlNode } from "./xml/document.ts";
 import { attribute, child, children, descend, element, integer, type XmlElement } from "./xml/element.ts";
 import { writeEnlightenments } from "./guest_system.ts";
@@ -107,7 +108,10 @@ function writeAio(node: XmlNode, disk: Disk, before: Disk | undefined, modes?: R
 
 function writeReporting(domain: XmlNode, def: Vmdef, context: DomainContext, old?: Vmdef): void {
   const balloon = domain.child("devices")?.child("memballoon");
-  if (!attribute(balloon, "model")?.startsWith("virtio") || !libvirtAtLeast(context, 6, 9)) return;
+  if (
+    !attribute(balloon, "model")?.startsWith("virtio") ||
+    !hasFeature("libvirt_free_page_reporting", context.libvirtVersion)
+  ) return;
   const isDue = old === undefined
     ? attribute(balloon, "freePageReporting") === undefined
     : old.free_page_reporting !== def.free_page_reporting ||

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { hasFeature } from "../../model/engine_features.ts";
 import { XmlDocument } from "../xml/document.ts";
 import { attribute, trimmedText } from "../xml/element.ts";
 
@@ -8,7 +9,7 @@ import { attribute, trimmedText } from "../xml/element.ts";
  * @param version 9.0.0 is 9000000
  */
 export function forLibvirt(xml: string, version: number): string {
-  if (version >= 9_002_000 || !/["']itco["']|<loader /.test(xml)) return xml;
+  if (hasFeature("libvirt_firmware_with_loader", version) || !/["']itco["']|<loader /.test(xml)) return xml;
   const document = XmlDocument.parse(xml, "domain"), { root } = document;
   const os = root.child("os");
   // Newer versions keep the request for a firmware beside their choice. The variables only fit that choice.
@@ -18,7 +19,7 @@ export function forLibvirt(xml: string, version: number): string {
   }
   // q35 has this watchdog, whether libvirt lists it or not.
   const devices = root.child("devices");
-  if (version < 9_001_000) {
+  if (!hasFeature("libvirt_itco_watchdog", version)) {
     devices?.remove(
       devices.children.find((one) => one.name === "watchdog" && attribute(one, "model") === "itco"),
     );

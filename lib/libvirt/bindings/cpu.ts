@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { hasFeature } from "../../model/engine_features.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { Connection } from "./connection.ts";
 import { CompareCpuFlag, CpuCompareResult, ErrorCode } from "./constants.ts";
@@ -18,8 +19,6 @@ export type CpuComparison =
 const TOPOEXT = /<feature (?:policy=.require. )?name=.topoext.\s*\/>/;
 /** QEMU 10 derives these from a guest's topology on any host, and reports them like other features. */
 const OF_TOPOLOGY = /<feature (?:policy=.require. )?name=.(?:ht|cmp_legacy).\s*\/>/g;
-/** As libvirt encodes versions. */
-export const QEMU_10 = 10_000_000;
 
 /** Removes the features that this host gives to guests although it does not list them. */
 async function withoutImplied(connection: Connection, cpuXml: string, guest: GuestKind): Promise<string> {
@@ -27,7 +26,7 @@ async function withoutImplied(connection: Connection, cpuXml: string, guest: Gue
     TOPOEXT.test(await capabilities(connection));
   const xml = hasTopoext ? cpuXml.replace(TOPOEXT, "") : cpuXml;
   const rest = xml.replace(OF_TOPOLOGY, "");
-  return rest !== xml && await hypervisorVersion(connection) >= QEMU_10 ? rest : xml;
+  return rest !== xml && hasFeature("qemu_topology_flags", await hypervisorVersion(connection)) ? rest : xml;
 }
 
 /**

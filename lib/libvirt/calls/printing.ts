@@ -1,15 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { delay } from "../../std/delay.ts";
+import { hasFeature } from "../../model/engine_features.ts";
 import { ignoring } from "../../model/error.ts";
 import { ControlState, DomainState, PausedReason, RunningReason } from "../bindings/constants.ts";
 import type { Domain, StateReason } from "../bindings/domain.ts";
-
-/**
- * Since this version, libvirt prints a domain under the domain's job ("Grab a QUERY job when formatting
- * domain XML"), because the domain may change. If the guest's QEMU does not respond, the caller waits for 30
- * s and then gets nothing.
- */
-const UNDER_JOB_SINCE = 11_000_000;
 
 /** A healthy QEMU responds to libvirt within this time, in ms. */
 const MOMENT_MS = 500;
@@ -25,7 +19,7 @@ export interface Occupation {
 
 /** Whether this libvirt only prints a domain when no other job runs on it. */
 export function printsUnderJob({ driver, version }: { driver: string; version: number }): boolean {
-  return driver === "QEMU" && version >= UNDER_JOB_SINCE;
+  return driver === "QEMU" && hasFeature("libvirt_xml_under_job", version);
 }
 
 /**

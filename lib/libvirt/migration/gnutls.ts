@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { hasDefect } from "../../model/engine_defects.ts";
+import { versionNumber } from "../../model/version_number.ts";
 import { Libc } from "../../posix/libc.ts";
 
 const LIBRARY = "libgnutls.so.30";
-
-/** The first version in which a thread may read while another one renews the keys (GnuTLS issue 1717). */
-const FIXED = [3, 8, 11] as const;
 
 /** The GnuTLS library that a QEMU on this host loads when it starts. */
 export interface Gnutls {
@@ -48,7 +47,5 @@ export function installedGnutls(): Gnutls | undefined {
  */
 export function rekeysSafely(gnutls: Gnutls | undefined, startedAt: number | undefined): boolean {
   if (gnutls === undefined || startedAt === undefined || startedAt <= gnutls.installedAt) return false;
-  const parts = gnutls.version.split(".").map(Number);
-  const difference = FIXED.map((fixed, index) => (parts[index] ?? 0) - fixed).find((by) => by !== 0) ?? 0;
-  return difference >= 0;
+  return !hasDefect("gnutls_rekeying", versionNumber(gnutls.version));
 }

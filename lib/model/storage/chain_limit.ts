@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/**
- * libvirt 10.8 to 11.10 parse QEMU's answers only 32 levels deep, and each image of a backing chain is one
- * level. After a deeper answer a start fails, and a running guest can no longer be controlled.
- */
+/** The limits that the defect `libvirt_long_chain` puts on backing chains. */
+import { hasDefect } from "../engine_defects.ts";
 import { dotted } from "../version_number.ts";
 
-/** No longer chain starts there. */
+/** No longer chain starts on an affected libvirt. */
 export const STARTABLE_CHAIN_MAX = 25;
 
 /** The longest chain that always works. Bitmaps of backups take three levels, and a running backup one. */
@@ -18,9 +16,7 @@ export const LONG_CHAIN_WARNING =
 
 /** Why a libvirt cannot safely run a chain of so many images. Undefined if it can. */
 export function whyNoChain(images: number, libvirtVersion: number): string | undefined {
-  if (images <= SAFE_CHAIN_MAX || libvirtVersion < 10_008_000 || libvirtVersion >= 12_000_000) {
-    return undefined;
-  }
+  if (images <= SAFE_CHAIN_MAX || !hasDefect("libvirt_long_chain", libvirtVersion)) return undefined;
   return `libvirt ${dotted(libvirtVersion)} supports at most ${SAFE_CHAIN_MAX} ` +
     "(delete snapshots, or upgrade to libvirt 12)";
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type DomainContext, libvirtAtLeast } from "../../domain_xml/context.ts";
+import type { DomainContext } from "../../domain_xml/context.ts";
+import { hasFeature } from "../../model/engine_features.ts";
 import { NetType } from "../../model/enums.ts";
 import { networkOf } from "../../model/network.ts";
 import type { Net } from "../../model/vm.ts";
@@ -9,7 +10,9 @@ export function vlanProblem(net: Net, vlanid: number, context: DomainContext): s
   const vlan = net.vlan ?? vlanid;
   const isTagged = vlan !== 0 || Boolean(net.trunk?.length);
   if (!isTagged || net.nettype !== NetType.bridge || networkOf(net)) return undefined;
-  if (libvirtAtLeast(context, 11, 0) || context.bridgeKind?.(net.name) !== "linux") return undefined;
+  if (
+    hasFeature("libvirt_bridge_vlans", context.libvirtVersion) || context.bridgeKind?.(net.name) !== "linux"
+  ) return undefined;
   return `a VLAN on the Linux bridge "${net.name}" needs libvirt 11 or Open vSwitch. A managed network needs ` +
     `neither: virtx network create NAME --vlan ${vlan || "ID"} --uplink DEVICE, then --net NAME`;
 }

@@ -5,8 +5,9 @@ import {
   parseDomainCapabilities,
   parseOfferedDevices,
 } from "../../domain_xml/mod.ts";
-import { QEMU_10 } from "../../libvirt/bindings/cpu.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { affectedVersions } from "../../model/engine_defects.ts";
+import { hasFeature } from "../../model/engine_features.ts";
 import { NetType } from "../../model/enums.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
 import { dotted } from "../../model/version_number.ts";
@@ -95,15 +96,17 @@ async function machineAndProcessor(
   if (machine === "") return; // libvirt's test driver, which knows neither machine types nor processors
   if (live) {
     const qemu = await libvirt.hypervisorVersion();
+    const gainsFlags = hasFeature("qemu_topology_flags", qemu) &&
+      !hasFeature("qemu_topology_flags", request.qemuVersion);
     // QEMU supports this if the machine type is the same, but it is tested less.
     if (minor(qemu) < minor(request.qemuVersion)) {
       obstacles.warn("qemu_version", `QEMU ${dotted(qemu)} is older than ${dotted(request.qemuVersion)}`);
-    } else if (request.qemuVersion < QEMU_10 && qemu >= QEMU_10 && arch === "x86_64" && isMulticore(cpu)) {
+    } else if (gainsFlags && arch === "x86_64" && isMulticore(cpu)) {
       // Only a warning, because a distribution may backport libvirt's fix.
       obstacles.warn(
         "qemu_version",
-        'with QEMU 10, libvirt 11.3 refuses multi-core guests of an older QEMU ("extra features: ht"); ' +
-          "if that happens, stop the VM to move it",
+        `with QEMU 10, ${affectedVersions("libvirt_topology_flags")} refuses multi-core guests of an older ` +
+          'QEMU ("extra features: ht"); if that happens, stop the VM to move it',
       );
     }
   }

@@ -4,6 +4,7 @@ import { parse } from "yaml";
 import { readDefinition } from "../../../lib/cli/definition/read.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { configurationPage } from "../../../scripts/reference/configuration.ts";
+import { engineDefectsPage } from "../../../scripts/reference/engine_defects.ts";
 import { errorsPage } from "../../../scripts/reference/errors.ts";
 import { metricsPage } from "../../../scripts/reference/metrics.ts";
 import { problemsPage } from "../../../scripts/reference/problems.ts";
@@ -23,6 +24,7 @@ Deno.test("the generated reference pages are current", async () => {
     configuration: configurationPage(),
     problems: problemsPage(),
     errors: errorsPage(),
+    "engine-defects": engineDefectsPage(),
     refusals: refusalsPage(),
     metrics: metricsPage(await (await fetch(`${address}/metrics`)).text()),
     "vm-definition": vmDefinitionPage(await (await fetch(`${address}/openapi.json`)).json()),

@@ -11,7 +11,7 @@ import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /**
  * QEMU records every hole of a full copy. That costs more than the data in a disk of at least this size, and
- * this many times its data. Pull mode could skip holes, but crashes QEMU 7.2 (platform-notes.md).
+ * this many times its data. Pull mode could skip holes, but crashes QEMU (`qemu_nbd_iothread`).
  */
 const SPARSE_MIN_MIB = 16_384, SPARSE_RATIO = 500;
 /** How much 64 KiB of scattered data grow in a coarse image. */

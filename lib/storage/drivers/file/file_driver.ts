@@ -153,7 +153,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
     );
     const { streamed } = disk;
     const fill = async (path: string) => {
-      // Before QEMU 8.2, copy-on-read can crash on subclusters.
+      // It has no subclusters, because of the defect `qemu_copy_on_read_subclusters`.
       if (streamed) {
         return await qemuImg.createOverlay(path, streamed.stream.base, image.sizeMiB * 2 ** 20, false);
       }
