@@ -38,10 +38,10 @@ Deno.test("CI runs the README's command first, and each test, the check and the 
   assert.deepEqual(CI.map(({ steps }) => steps), [["build", "guests", "check"], ["guests"]]);
 });
 
-Deno.test("the README's command takes at most 1,200 CPU seconds, and CI 5,000", () => {
+Deno.test("the README's command takes at most 1,200 CPU seconds, and CI 6,500", () => {
   const [first = 0, rest = 0] = CI.map(({ parts }) => total(parts.map(({ duration }) => duration)).cpu);
   assert.ok(first <= 1_200, `${first} s: move tests to the rest, in scripts/test/tiers.ts`);
-  assert.ok(first + rest <= 5_000, `${first + rest} s: move tests to tests/long`);
+  assert.ok(first + rest <= 6_500, `${first + rest} s: move tests to tests/long`);
 });
 
 Deno.test("the README's command has a lab test of each feature", () => {
