@@ -2,6 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { CommandError, must, run } from "./command.ts";
 import { demoPackages, labPackages } from "./packages/names.ts";
+import { libvirtInApt, matchingBackports } from "./packages/versions.ts";
 import type { Progress } from "./progress.ts";
 import { asRoot, NoRoot } from "./root.ts";
 
@@ -43,12 +44,12 @@ const UNFINISHED = "/var/lib/misc/virtxd-installing";
  * @throws Error if this is not Debian on amd64
  */
 export async function ensurePackages(progress: Progress, more: readonly string[] = []): Promise<void> {
-  await ensureOnly(progress, [...labPackages(await thisRelease()), ...more]);
+  await ensureOnly(progress, [...labPackages(await thisRelease(), await libvirtVersion()), ...more]);
 }
 
 /** Like {@link ensurePackages}, but only what the demo uses. */
 export async function ensureDemoPackages(progress: Progress, more: readonly string[] = []): Promise<void> {
-  await ensureOnly(progress, [...demoPackages(await thisRelease()), ...more]);
+  await ensureOnly(progress, [...demoPackages(await thisRelease(), await libvirtVersion()), ...more]);
 }
 
 /** Like {@link ensurePackages}, but without the packages of the lab. */
@@ -62,12 +63,12 @@ export async function ensureOnly(progress: Progress, names: readonly string[]): 
     await asRoot([]);
     const some = `${missing.length} Debian packages`;
     await progress.step(`Download ${some}: ${missing.join(" ")}`, () => download(missing));
-    await progress.step(`Install ${some}`, () => install(missing));
+    await progress.step(`Install ${some}`, async () => install(await matchingBackports(missing)));
   } catch (error) {
     if (!(error instanceof NoRoot)) throw error;
     throw new PackagesMissing(
       `These Debian packages are missing; run this as root, then try again:\n\n  ` +
-        `apt-get install --no-install-recommends ${missing.join(" ")}\n`,
+        `apt-get install --no-install-recommends ${(await matchingBackports(missing)).join(" ")}\n`,
     );
   }
 }
@@ -130,6 +131,22 @@ async function thisRelease(): Promise<string> {
   return await Deno.readTextFile("/etc/os-release").catch(() => ""); // then there is no dpkg either
 }
 
+/**
+ * Returns the version of libvirt that is installed, or else the one that apt would install. It is undefined
+ * if there is no apt, or if apt has no package lists and this user cannot fetch them.
+ */
+async function libvirtVersion(): Promise<string | undefined> {
+  try {
+    const known = await libvirtInApt();
+    if (known !== undefined) return known;
+    await apt("update");
+    return await libvirtInApt();
+  } catch (error) {
+    if (error instanceof NoRoot || error instanceof Deno.errors.NotFound) return undefined;
+    throw error;
+  }
+}
+
 async function missingPackages(names: readonly string[]): Promise<string[]> {
   const query = ["dpkg-query", "--show", "--showformat=${db:Status-Status} ${Package}\\n", ...names];
   let stdout: string;
@@ -144,7 +161,9 @@ async function missingPackages(names: readonly string[]): Promise<string[]> {
 }
 
 async function download(names: readonly string[]): Promise<void> {
-  await freshLists(() => apt("install", "--download-only", "--no-install-recommends", ...names));
+  await freshLists(async () => {
+    await apt("install", "--download-only", "--no-install-recommends", ...await matchingBackports(names));
+  });
 }
 
 /**

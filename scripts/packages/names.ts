@@ -67,30 +67,44 @@ export const BEYOND_DEMO: Readonly<Record<string, readonly string[]>> = {
   "xfsprogs": [],
 };
 
-/** Packages that Debian 13 and later versions have split off from those above, or from essential ones. */
-const SPLIT_OFF = [
+/** Packages that Debian 13 and later versions have split off from QEMU's, or from essential ones. */
+const SINCE_DEBIAN_13 = [
+  "util-linux-extra", // pivot_root
+  "virtiofsd",
+];
+
+/** Debian has packaged libvirt's drivers and plugins separately since libvirt 10.6. */
+const SPLIT_LIBVIRT = [
   "libvirt-daemon-driver-network",
   "libvirt-daemon-driver-nwfilter",
   "libvirt-daemon-driver-secret",
   "libvirt-daemon-driver-storage",
   "libvirt-daemon-plugin-sanlock",
-  "util-linux-extra", // pivot_root
-  "virtiofsd",
 ];
-
-/** Packages that have another name since Debian 13. */
-const RENAMED = ["libvirt-sanlock"];
+const UNSPLIT_LIBVIRT = ["libvirt-sanlock"];
 
 /**
- * Returns the demo's packages by their names in a release of Debian.
+ * Returns the demo's packages by their names on a Debian system.
  * @param release the text of its os-release(5). One that is not known is taken for a new one.
+ * @param libvirt the version of its libvirt packages, which backports make newer than the release's own
  */
-export function demoPackages(release: string): readonly string[] {
+export function demoPackages(release: string, libvirt?: string): readonly string[] {
   const version = /^VERSION_ID="?(\d+)/m.exec(release)?.[1]; // Debian unstable has none
-  return [...LAB_PACKAGES, ...(version !== undefined && Number(version) < 13 ? RENAMED : SPLIT_OFF)];
+  const isDebian12 = version !== undefined && Number(version) < 13;
+  const isSplit = libvirt === undefined ? !isDebian12 : hasSplitPackages(libvirt);
+  return [
+    ...LAB_PACKAGES,
+    ...isSplit ? SPLIT_LIBVIRT : UNSPLIT_LIBVIRT,
+    ...isDebian12 ? [] : SINCE_DEBIAN_13,
+  ];
 }
 
 /** Like {@link demoPackages}, with all that any lab or test needs. */
-export function labPackages(release: string): readonly string[] {
-  return [...demoPackages(release), ...Object.keys(BEYOND_DEMO)];
+export function labPackages(release: string, libvirt?: string): readonly string[] {
+  return [...demoPackages(release, libvirt), ...Object.keys(BEYOND_DEMO)];
+}
+
+function hasSplitPackages(libvirt: string): boolean {
+  const [major = 0, minor = 0] = libvirt.replace(/^\d+:/, "").split(/\D/).map(Number);
+  return major > 10 || (major === 10 && minor >= 6);
 }

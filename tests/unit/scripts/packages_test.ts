@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { basename } from "node:path";
 import { must } from "../../../scripts/command.ts";
 import { labPackages } from "../../../scripts/packages/names.ts";
+import { backportPins, withPlannedBackports } from "../../../scripts/packages/versions.ts";
 import { downloadPackages, ensurePackages, packageDependencies } from "../../../scripts/packages.ts";
 import type { Progress } from "../../../scripts/progress.ts";
 import { TempDir } from "../../support/temp_dir.ts";
@@ -102,6 +103,41 @@ Deno.test("a release without a number, as Debian unstable is, has the packages o
     "virtiofsd",
   ]);
   assert.deepEqual(inRelease("VERSION_CODENAME=forky"), newest);
+});
+
+Deno.test("libvirt's package names follow its version, and the others follow Debian's release", () => {
+  const onDebian12 = (libvirt?: string) => labPackages('VERSION_ID="12"', libvirt);
+  const backports = onDebian12("11.3.0-2~bpo12+1");
+  assert.deepEqual(onDebian12("9.0.0-4+deb12u2"), onDebian12());
+  assert.deepEqual(onDebian12("10.5.0-1"), onDebian12());
+  assert.deepEqual(onDebian12("10.10.0-1"), backports);
+  assert.deepEqual(onDebian12().filter((name) => !backports.includes(name)), ["libvirt-sanlock"]);
+  assert.deepEqual(labPackages('VERSION_ID="13"').filter((name) => !backports.includes(name)), [
+    "util-linux-extra",
+    "virtiofsd",
+  ]);
+});
+
+Deno.test("backports are preferred only for the source packages that are installed from there", () => {
+  const released = "installed qemu 1:7.2+dfsg-7\nconfig-files curl 8.14.1-2~bpo12+1\n";
+  assert.equal(backportPins(released), "");
+  const libvirt = "installed libvirt 11.3.0-2~bpo12+1\n";
+  const pins = backportPins(`${released}${libvirt}${libvirt}installed systemd 254.26-1~bpo12+1\n`);
+  assert.equal(pins.split("\n")[0], "Package: src:libvirt src:systemd");
+});
+
+Deno.test("the backports in apt's plan are asked for by version, with those that are only dependencies", () => {
+  const plan = [
+    "Inst libcurl4 [7.88.1-10] (8.14.1-2~bpo12+1 Debian Backports:oldstable-backports [amd64])",
+    "Inst curl (8.14.1-2~bpo12+1 Debian Backports:oldstable-backports [amd64])",
+    "Inst libevent-core-2.1-7 (2.1.12-stable-8 Debian:12.15/oldstable [amd64])",
+    "Inst tmux (3.3a-3 Debian:12.15/oldstable [amd64])",
+  ].join("\n");
+  assert.deepEqual(withPlannedBackports(["curl", "tmux"], plan), [
+    "curl=8.14.1-2~bpo12+1",
+    "tmux",
+    "libcurl4=8.14.1-2~bpo12+1",
+  ]);
 });
 
 Deno.test("a machine that is not amd64 is told so before anything is installed", async () => {
