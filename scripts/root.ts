@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { inBackground } from "../lib/std/background.ts";
 import { must, run } from "./command.ts";
-import { ROOT } from "./paths.ts";
+import { ROOT, STACK_ROOTS } from "./paths.ts";
 import { print } from "./progress.ts";
 
 /**
@@ -132,7 +132,7 @@ export async function throughSudo(script: string): Promise<number | undefined> {
  * Runs a command to its end in this terminal. The command handles Ctrl-C, which it gets from the terminal.
  * SIGTERM is forwarded.
  */
-async function inTerminal([program = "", ...args]: readonly string[]): Promise<number> {
+export async function inTerminal([program = "", ...args]: readonly string[]): Promise<number> {
   const child = new Deno.Command(program, { args, stdin: "inherit" }).spawn();
   const ignore = () => {};
   const end = () => inBackground(passOn("TERM", child.pid));
@@ -185,7 +185,9 @@ export function handingBack(): AsyncDisposable {
 }
 
 async function handTo(owner: string, path: string): Promise<void> {
-  const { code, stdout } = await run(["find", path, "-user", "0", "-print", "-quit"]);
+  // The files in the cached Debian roots must keep their owners and setuid bits.
+  const rootsFiles = ["find", path, "-path", `*/.lab/cache/${STACK_ROOTS}`, "-prune", "-o", "-user", "0"];
+  const { code, stdout } = await run([...rootsFiles, "-print", "-quit"]);
   if (code !== 0 || stdout === "") return;
-  await must(await asRoot(["chown", "--recursive", "--no-dereference", "--from=0", owner, path]));
+  await must(await asRoot([...rootsFiles, "-exec", "chown", "--no-dereference", owner, "{}", "+"]));
 }
