@@ -2,7 +2,10 @@
 import { fileURLToPath } from "node:url";
 
 /** The executable that `deno task build` makes. */
-export const EXECUTABLE = fileURLToPath(new URL("../dist/virtxd", import.meta.url));
+export const BUILT_EXECUTABLE: string = fileURLToPath(new URL("../dist/virtxd", import.meta.url));
+
+/** The executable that labs and tests run: the built one, unless VIRTX_TEST_EXECUTABLE names another. */
+export const EXECUTABLE: string = Deno.env.get("VIRTX_TEST_EXECUTABLE") || BUILT_EXECUTABLE;
 
 /** Whether {@link EXECUTABLE} is the self-extracting form, whose launcher acts before the runtime starts. */
 export function hasLauncher(): boolean {

@@ -6,6 +6,9 @@
  *
  *     PATH          a file or directory below tests/. By default the quick unit tests and the main labs
  *     rest          the other unit and lab tests, and fresh if CI is set
+ *     stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on three other Debians
+ *     --stack NAME  only on this one: backports, trixie or sid
+ *     --release C   the labs run the executable of the commit C, to show that a test finds an old defect
  *     --quick       shortens the walks among the long tests, and leaves out the other heavy files
  *     --no-build    uses the executable that the previous run has built
  *     --changed     only the tests that depend on what differs from the branch main
@@ -15,9 +18,11 @@
  *     --record      writes the measured durations to scripts/test/durations.json
  *     --list        shows what would run, and how long it would take
  */
+import { versionBefore } from "../tests/long/support/version_before.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress } from "./progress.ts";
 import { handBack } from "./root.ts";
+import { currentRootName } from "./stack/root.ts";
 import { Dependencies } from "./test/dependencies.ts";
 import { readDurations } from "./test/durations.ts";
 import { parseOptions } from "./test/options.ts";
@@ -35,8 +40,16 @@ async function main(): Promise<number> {
   const options = parseOptions(Deno.args, { isCi: Boolean(Deno.env.get("CI")) });
   if (options.seed !== undefined) Deno.env.set("VIRTX_TEST_SEED", options.seed);
   // Has some tests try all their cases.
-  if (options.paths.some((path) => /^tests\/long\b/.test(path))) Deno.env.set("VIRTX_TEST_LONG", "1");
+  const isLong = options.stacks.length === 0 && options.paths.some((path) => /^tests\/long\b/.test(path));
+  if (isLong) Deno.env.set("VIRTX_TEST_LONG", "1");
   if (options.quick) Deno.env.set("VIRTX_TEST_QUICK", "1");
+  if (options.release !== undefined && !options.list) {
+    const build = () => versionBefore(options.release);
+    Deno.env.set(
+      "VIRTX_TEST_EXECUTABLE",
+      await printedProgress.step(`Executable of ${options.release}`, build),
+    );
+  }
   const env = Deno.env.toObject();
 
   const tree = readSourceTree(ROOT);
@@ -44,12 +57,14 @@ async function main(): Promise<number> {
   const durations = await readDurations();
   const settings = [...settingsIn(env), env.VIRTX_TEST_SEED ?? ""];
   const passes = await Passes.open(`${ROOT}/.lab/passes.txt`, inputDigests(tree, dependencies, settings));
+  const roots = new Map<string | undefined, string>();
+  for (const stack of options.stacks) roots.set(stack.name, await currentRootName(stack));
   const { parts, notes } = planRun(options, {
     files: testFiles(options.paths, tree),
     durations,
     dependencies,
     changed: options.changed ? await changedFiles(ROOT) : [],
-    hasPassed: (test) => passes.holds(test),
+    hasPassed: (test, stack) => passes.holds(test, roots.get(stack)),
     cores: navigator.hardwareConcurrency,
   });
   for (const { name, duration: { wall, cpu } } of options.list ? inStartOrder(parts) : []) {
@@ -58,15 +73,23 @@ async function main(): Promise<number> {
   print(`${notes.join("\n")}\n`);
   if (options.list) return 0;
 
-  await installFor(parts.flatMap(({ files }) => files), dependencies, printedProgress);
+  const onThisSystem = parts.filter(({ stack }) => stack === undefined);
+  await installFor(onThisSystem.flatMap(({ files }) => files), dependencies, printedProgress);
   const invocation = { execPath: Deno.execPath(), version: Deno.version.deno, env };
+  const surveys: string[] = [];
   const outcome = await runPlan(parts, {
     invocation,
     passes,
+    roots,
+    onNote: (note, { stack }) => stack !== undefined && surveys.push(note),
     recorder: options.record ? new Recorder(durations, tree) : undefined,
   });
   const rest = `To run the rest of the suite: ${denoCommand(["task", "test", "rest"], invocation)}`;
-  print(closingLines(outcome, options.tier === "default" ? [rest] : []));
+  const advice = [
+    ...surveys.length > 0 ? [surveys.join("\n")] : [],
+    ...options.tier === "default" ? [rest] : [],
+  ];
+  print(closingLines(outcome, advice));
   return outcome.failed === 0 ? 0 : 1;
 }
 

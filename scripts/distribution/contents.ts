@@ -11,7 +11,7 @@ import {
   PACKAGED_UNIT_PATH,
 } from "../../lib/setup/service_unit.ts";
 import { must } from "../command.ts";
-import { EXECUTABLE } from "../executable.ts";
+import { BUILT_EXECUTABLE } from "../executable.ts";
 import { ROOT } from "../paths.ts";
 
 /** What both kinds of packages say of themselves. */
@@ -29,12 +29,12 @@ export const OWN_DIRECTORIES = [SHARE, DOCUMENTS];
 
 /** Files of the project, by their place in the package. */
 const COPIES: Readonly<Record<string, string>> = {
-  [PACKAGED_PROGRAM]: EXECUTABLE,
+  [PACKAGED_PROGRAM]: BUILT_EXECUTABLE,
   [`${SHARE}/alerts.yml`]: `${ROOT}/lib/diagnostics/alerts.yml`,
   [`${SHARE}/dashboard.json`]: `${ROOT}/lib/diagnostics/dashboard.json`,
   [`${SHARE}/ansible/inventory.sh`]: `${ROOT}/scripts/distribution/ansible/inventory.sh`,
   [`${SHARE}/ansible/vm.yml`]: `${ROOT}/scripts/distribution/ansible/vm.yml`,
-  [`${DOCUMENTS}/virtxd.cdx.json`]: `${EXECUTABLE}.cdx.json`,
+  [`${DOCUMENTS}/virtxd.cdx.json`]: `${BUILT_EXECUTABLE}.cdx.json`,
 };
 
 /** Files that the command line prints, with its arguments. */

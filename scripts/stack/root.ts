@@ -32,12 +32,22 @@ export function isOutdated(name: string, current: string): boolean {
   return parseInt(name) < parseInt(current);
 }
 
-/** Opens the root of a stack, and builds it first if the cache has no current one. */
-export async function openRoot(stack: Stack, progress: Progress): Promise<StackRoot> {
-  const cache = `${
-    Deno.env.get("VIRTX_TEST_STACK_ROOTS") || `${ROOT}/.lab/cache/${STACK_ROOTS}`
-  }/${stack.name}`;
-  const name = await rootName(stack, [...labPackages("VERSION_ID=12"), ...labPackages("")], Date.now());
+/** The name of the root that a stack has now. */
+export async function currentRootName(stack: Stack): Promise<string> {
+  return await rootName(stack, [...labPackages("VERSION_ID=12"), ...labPackages("")], Date.now());
+}
+
+/**
+ * Opens the root of a stack, and builds it first if the cache has no current one.
+ * @param shared the paths of this machine that commands see there, beside the project
+ */
+export async function openRoot(
+  stack: Stack,
+  shared: readonly string[],
+  progress: Progress,
+): Promise<StackRoot> {
+  const cache = `${ROOT}/.lab/cache/${STACK_ROOTS}/${stack.name}`;
+  const name = await currentRootName(stack);
   const sharing = await shareProject();
   const directory = await cached(
     cache,
@@ -47,7 +57,10 @@ export async function openRoot(stack: Stack, progress: Progress): Promise<StackR
   const inUse = await Deno.open(directory);
   await inUse.lock(false);
   await removeOutdated(cache, name);
-  const fresh = [...FRESH_ROOT, "--over", await Deno.realPath(directory), ...sharing.options, stack.suite];
+  const executable = Deno.env.get("VIRTX_TEST_EXECUTABLE");
+  const more = [...shared, ...executable ? [executable] : []].flatMap((path) => ["--share", path]);
+  const overlay = ["--over", await Deno.realPath(directory)];
+  const fresh = [...FRESH_ROOT, ...overlay, ...sharing.options, ...more, stack.suite];
   return {
     command: (argv) => [...fresh, ...sharing.environment, ...argv],
     [Symbol.dispose]: () => inUse.close(),

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseArgs } from "node:util";
+import { type Stack, stackNamed, STACKS } from "../stack/stacks.ts";
+import { STACK_TESTS } from "./stack_tests.ts";
 import type { Tier } from "./tiers.ts";
 
 /** The command line of `deno task test`. */
@@ -8,6 +10,10 @@ export interface Options {
   readonly paths: readonly string[];
   /** Narrows the paths down. */
   readonly tier: Tier | undefined;
+  /** The stacks on which the tests run. If there are none, they run on this machine's own system. */
+  readonly stacks: readonly Stack[];
+  /** The commit whose executable the labs run instead of the built one. */
+  readonly release: string | undefined;
   readonly quick: boolean;
   /** False if dist/ is up to date. */
   readonly build: boolean;
@@ -23,13 +29,15 @@ export interface Options {
 /** @throws Error if the arguments are wrong */
 export function parseOptions(args: readonly string[], { isCi }: { readonly isCi: boolean }): Options {
   const flag = { type: "boolean", default: false } as const;
-  const { values, positionals } = parseArgs({
+  const { values: { stack: stackNames = [], ...values }, positionals: words } = parseArgs({
     args: [...args],
     allowPositionals: true,
     allowNegative: true,
     options: {
       seed: { type: "string" },
       shard: { type: "string" },
+      stack: { type: "string", multiple: true },
+      release: { type: "string" },
       quick: flag,
       build: { type: "boolean", default: true },
       changed: flag,
@@ -45,6 +53,16 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
   if (values.record && values.quick) {
     throw new Error("--record cannot be combined with --quick: the durations are those of full runs");
   }
+  const isOnStacks = words.includes("stacks") || stackNames.length > 0;
+  if (values.record && (isOnStacks || values.release !== undefined)) {
+    throw new Error("--record measures this version on this machine: leave out stacks and --release");
+  }
+  if (isOnStacks && values.shard !== undefined) {
+    throw new Error("stacks cannot be combined with --shard: divide the work with --stack");
+  }
+  const given = words.filter((word) => word !== "stacks");
+  const positionals = isOnStacks && given.length === 0 ? STACK_TESTS : given;
+  const stacks = stackNames.length > 0 ? [...new Set(stackNames)].map(stackNamed) : STACKS;
   const isRest = positionals.includes("rest");
   if (isRest && positionals.length > 1) throw new Error("rest cannot be combined with paths");
   const isDefault = positionals.length === 0 && !values.changed;
@@ -56,6 +74,8 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
     ...values,
     paths: paths.map((path) => `tests/${path}`),
     tier: isRest ? "rest" : isDefault ? "default" : undefined,
+    stacks: isOnStacks ? stacks : [],
+    release: values.release,
     seed: values.seed,
     shard: values.shard === undefined ? undefined : parseShard(values.shard),
   };

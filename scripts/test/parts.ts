@@ -16,6 +16,8 @@ export interface Part {
   readonly isLab: boolean;
   /** Whether it runs beside nothing at all, or beside no other part that installs a Debian. */
   readonly exclusive?: "alone" | "installing";
+  /** The name of the stack that it is about. Without one, it runs on this machine's own system. */
+  readonly stack?: string;
 }
 
 export const BUILD = "build";

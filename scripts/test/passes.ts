@@ -26,6 +26,11 @@ function digest(text: string): string {
   return createHash("sha256").update(text).digest("hex").slice(0, 16);
 }
 
+/** A test passes or fails separately in the root of each stack, and on this machine's own system. */
+function keyOf(test: string, root: string | undefined): string {
+  return root === undefined ? test : `${test} in ${root}`;
+}
+
 /** The log of which test files have passed with which inputs. The last line about a file counts. */
 export class Passes {
   readonly #file: string;
@@ -51,12 +56,17 @@ export class Passes {
   }
 
   /** Whether the file passed when it last ran, and nothing that it depends on has changed since. */
-  holds(test: string): boolean {
-    return this.#earlier.get(test) === this.#inputsOf(test);
+  holds(test: string, root?: string): boolean {
+    return this.#earlier.get(keyOf(test, root)) === this.#inputsOf(test);
   }
 
-  async note(tests: readonly string[], { hasPassed }: { readonly hasPassed: boolean }): Promise<void> {
-    const lines = tests.map((test) => `${test}\t${hasPassed ? this.#inputsOf(test) : "failed"}\n`);
+  async note(
+    tests: readonly string[],
+    { hasPassed, root }: { readonly hasPassed: boolean; readonly root?: string | undefined },
+  ): Promise<void> {
+    const lines = tests.map((test) =>
+      `${keyOf(test, root)}\t${hasPassed ? this.#inputsOf(test) : "failed"}\n`
+    );
     await Deno.writeTextFile(this.#file, lines.join(""), { append: true });
   }
 }

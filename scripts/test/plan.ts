@@ -7,6 +7,7 @@ import { BUILD, checkStep, type Part, stepsFor, testParts, typesStep } from "./p
 import { quickRotation, type Rotation, WALK_LENGTH } from "./rotation.ts";
 import { expectedSeconds } from "./schedule.ts";
 import { SHARD_CORES, SHARD_LIMIT_SECONDS, shardSeconds, shardsNeeded, shardsOf } from "./shards.ts";
+import { onStack, surveyStep } from "./stack_tests.ts";
 import { tierOf } from "./tiers.ts";
 
 /** What is known before a run. */
@@ -17,7 +18,7 @@ export interface Facts {
   readonly dependencies: Dependencies;
   /** The files that differ from main, for `--changed`. */
   readonly changed: readonly string[];
-  readonly hasPassed: (test: string) => boolean;
+  readonly hasPassed: (test: string, stack?: string) => boolean;
   readonly cores: number;
 }
 
@@ -52,16 +53,23 @@ export function planRun(options: Options, facts: Facts): Plan {
   }
   if (options.shard || shardSeconds(all, durations) > SHARD_LIMIT_SECONDS) notes.push(advice(all, durations));
   if (options.changed) files = testsOfChange(files, changed, dependencies);
+  const partsOn = (stack?: string) => {
+    const due = files.filter((file) => !options.resume || !facts.hasPassed(file, stack));
+    return testParts(due, durations, runProgram, shareLabs);
+  };
+  const tests = options.stacks.length === 0
+    ? partsOn()
+    : options.stacks.flatMap((stack) => partsOn(stack.name).map((part) => onStack(part, stack)));
+  const before = files.length * Math.max(1, options.stacks.length);
+  files = tests.flatMap((part) => part.files);
   if (options.resume) {
-    const before = files.length;
-    files = files.filter((file) => !facts.hasPassed(file));
     notes.push(
       `${before - files.length} of ${before} files have passed, and nothing they depend on has changed.`,
     );
   }
-  const tests = testParts(files, durations, runProgram, shareLabs);
+  const surveys = options.stacks.map((stack) => surveyStep(stack, durations));
   const steps = stepsFor(tests, durations).filter(({ name }) => options.build || name !== BUILD);
-  const parts = [...steps, ...checksFor(options, files, facts), ...tests];
+  const parts = [...steps, ...surveys, ...checksFor(options, [...new Set(files)].sort(), facts), ...tests];
   const guessed = files.filter((file) => durations.get(file)?.estimated ?? !durations.has(file)).length;
   notes.push(
     `${files.length} test files. Expected time on ${cores} idle cores: ${

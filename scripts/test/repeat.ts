@@ -27,11 +27,21 @@ export function denoCommand(args: readonly string[], { execPath, version, env }:
 /**
  * The command that repeats the tests in these files.
  * @param drawnSeed the seed that they drew, if none was given
+ * @param stack the stack on which they ran, if any
  */
-export function testCommand(files: readonly string[], invocation: Invocation, drawnSeed?: string): string {
+export function testCommand(
+  files: readonly string[],
+  invocation: Invocation,
+  drawnSeed?: string,
+  stack?: string,
+): string {
   const seed = invocation.env.VIRTX_TEST_SEED ?? drawnSeed;
   const paths = files.map((file) => file.replace(/^tests\//, ""));
-  return denoCommand(["task", "test", ...paths, ...seed === undefined ? [] : ["--seed", seed]], invocation);
+  const place = stack === undefined ? [] : ["--stack", stack];
+  return denoCommand(
+    ["task", "test", ...place, ...paths, ...seed === undefined ? [] : ["--seed", seed]],
+    invocation,
+  );
 }
 
 function quoted(word: string): string {

@@ -5,6 +5,7 @@ import { asRoot } from "../root.ts";
 import { Cgroup } from "./cgroup.ts";
 import type { Usage } from "./durations.ts";
 import type { Part } from "./parts.ts";
+import { stackPrefix } from "./stack_tests.ts";
 import { heard } from "./transcript.ts";
 
 export interface RunOptions {
@@ -42,7 +43,8 @@ export async function runPart(part: Part, options: RunOptions): Promise<PartRun>
   const report = `${scratch}/junit.xml`;
   try {
     const argv = await asRoot([
-      ...NEED_NO_NETWORK.test(part.name) ? WITH_OWN_LOOPBACK : [],
+      ...part.stack === undefined ? [] : stackPrefix(part.stack, scratch),
+      ...part.files.every((file) => NEED_NO_NETWORK.test(file)) ? WITH_OWN_LOOPBACK : [],
       ...part.needs.length > 0 ? ["env", `VIRTX_TEST_PROGRAM=${ROOT}/dist/bundle/main.js`] : [],
       ...[Deno.execPath(), "test", "--allow-all", "--no-check", `--config=${ROOT}/deno.json`],
       `--preload=${ROOT}/tests/support/preload.ts`,

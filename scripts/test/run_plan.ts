@@ -18,7 +18,11 @@ const RETRIES_MAX = 3;
 export interface RunContext {
   readonly invocation: Invocation;
   readonly passes: Passes;
+  /** The name of each stack's root. A pass counts only for the root in which it happened. */
+  readonly roots?: ReadonlyMap<string | undefined, string>;
   readonly recorder: Recorder | undefined;
+  /** Gets each note that a step has printed. */
+  readonly onNote?: (note: string, part: Part) => void;
 }
 
 /**
@@ -45,6 +49,7 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
       // The build says which form it made, and why.
       for (const note of part.command && run.output.match(/^ *(NOTE|WARNING): .*/gm) || []) {
         print(`${note}\n`);
+        context.onNote?.(note, part);
       }
       await context.recorder?.add(part, run);
     } else {
@@ -59,7 +64,7 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const pace = new Pace(parts, navigator.hardwareConcurrency);
   const blocked = await runPool(parts, () => meter.sample(), async (part) => {
     const hasPassed = (await attempt(part)).failed === 0;
-    await context.passes.note(part.files, { hasPassed });
+    await context.passes.note(part.files, { hasPassed, root: context.roots?.get(part.stack) });
     const revised = pace.revise([...outcomes.keys()], (performance.now() - began) / 1000);
     if (revised !== undefined) print(`At this pace, the run takes ${minutes(revised)} in all.\n`);
     return hasPassed;

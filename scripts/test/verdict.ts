@@ -23,7 +23,7 @@ export function outcomeOf(part: Part, run: Omit<PartRun, "usage">, invocation: I
     repeat: [
       part.command
         ? denoCommand(part.command, invocation)
-        : testCommand(failedFiles(part, junit, report), invocation, seed),
+        : testCommand(failedFiles(part, junit, report), invocation, seed, part.stack),
     ],
     onlyWaited: !part.command && onlyWaited(output),
   };

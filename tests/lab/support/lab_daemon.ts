@@ -2,7 +2,7 @@
 import { fileURLToPath } from "node:url";
 import { ApiClient } from "../../../lib/http/client.ts";
 import { errorMessage } from "../../../lib/model/error.ts";
-import { EXECUTABLE } from "../../../scripts/executable.ts";
+import { BUILT_EXECUTABLE, EXECUTABLE } from "../../../scripts/executable.ts";
 import { guestImage } from "../../../scripts/guest/image.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { HostProcess } from "../../../scripts/lab/host_process.ts";
@@ -101,7 +101,7 @@ export class LabDaemon implements AsyncDisposable {
       host,
       process,
       isSecured ? await host.path(SOCKET) : undefined,
-      executable === EXECUTABLE,
+      executable === BUILT_EXECUTABLE,
     );
   }
 

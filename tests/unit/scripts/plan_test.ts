@@ -11,6 +11,7 @@ import { type Facts, planRun } from "../../../scripts/test/plan.ts";
 import { packagesFor } from "../../../scripts/test/prerequisites.ts";
 import { expectedSeconds } from "../../../scripts/test/schedule.ts";
 import { readSourceTree, testFiles } from "../../../scripts/test/source_tree.ts";
+import { STACK_TESTS } from "../../../scripts/test/stack_tests.ts";
 import { DEFAULT_LAB_TESTS } from "../../../scripts/test/tiers.ts";
 
 const tree = readSourceTree(ROOT);
@@ -127,7 +128,43 @@ Deno.test("the test of fencing by Ceph has the machine to itself", () => {
   assert.equal(plan("long/features/ha/ceph_fence_test.ts").parts.at(-1)?.exclusive, "alone");
 });
 
+Deno.test("the stacks each run the same tests, after one build and a survey of their own", () => {
+  const { parts, steps } = plan("stacks");
+  const stacks = ["backports", "trixie", "sid"];
+  assert.deepEqual(steps, ["build", "guests", ...stacks.map((stack) => `${stack}: survey`), "types"]);
+  for (const stack of stacks) {
+    const tests = parts.filter((part) => part.stack === stack && !part.command);
+    assert.deepEqual(tests.flatMap(({ files }) => files).sort(), STACK_TESTS.toSorted());
+    for (const { needs } of tests) assert.deepEqual(needs, ["build", "guests", `${stack}: survey`]);
+  }
+});
+
+Deno.test("a stack's tests take at most 17 minutes on two cores", () => {
+  const seconds = expectedSeconds(plan("stacks --stack sid").parts, 2);
+  assert.ok(seconds <= 17 * 60, `${seconds} s: take tests out of scripts/test/stack_tests.ts`);
+});
+
+Deno.test("stacks and files can be selected, and each stack resumes by itself", () => {
+  const tests = (line: string, facts?: Partial<Facts>) =>
+    plan(line, facts).parts.filter(({ command }) => !command).map(({ name }) => name);
+  assert.deepEqual(tests("--stack sid lab/drain_test.ts"), ["sid: tests/lab/drain_test.ts"]);
+  assert.deepEqual(
+    tests("stacks lab/drain_test.ts --resume", { hasPassed: (_, stack) => stack === "trixie" }),
+    [
+      "backports: tests/lab/drain_test.ts",
+      "sid: tests/lab/drain_test.ts",
+    ],
+  );
+});
+
 Deno.test("wrong arguments are refused", () => {
+  assert.throws(
+    () => plan("stacks --stack buster"),
+    /no stack "buster". The stacks are backports, trixie, sid/,
+  );
+  assert.throws(() => plan("stacks --shard 1/2"), /divide the work with --stack/);
+  assert.throws(() => plan("stacks --record"), /leave out stacks and --release/);
+  assert.throws(() => plan("lab --release 50cb5d88 --record"), /leave out stacks and --release/);
   assert.throws(() => plan("lab/nothing"), /There are no tests in tests\/lab\/nothing/);
   for (const shard of ["0/2", "3/2", "2"]) assert.throws(() => plan(`long --shard ${shard}`), /takes i\/n/);
   assert.throws(() => plan("long --shard 1/2 --record"), /cannot be combined/);
