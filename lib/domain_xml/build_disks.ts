@@ -10,6 +10,7 @@ import { element, type XmlElement } from "./xml/element.ts";
 import { errorAttributes } from "./error_policy.ts";
 import { iscsiSource } from "./devices/iscsi.ts";
 import { networkSource } from "./network_volumes.ts";
+import { getsThread } from "./threadless.ts";
 
 /** The disks of a domain with the controllers and I/O threads that they need. */
 export interface DiskLayout {
@@ -46,7 +47,7 @@ export function layOutDisks(def: Vmdef, iothreadsSupported: boolean): DiskLayout
     let address: XmlElement | undefined;
     if (disk.bus === DiskBus.virtioBlk) {
       index = counts.virtio++;
-      iothread = disk.iothread === false ? undefined : nextIothread();
+      iothread = getsThread(disk) ? nextIothread() : undefined;
     } else if (disk.bus === DiskBus.sata) {
       index = counts.sata++;
       address = driveAddress(Math.floor(index / SATA_PORTS), index % SATA_PORTS);

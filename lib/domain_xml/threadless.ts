@@ -13,6 +13,15 @@ import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 /** Namespace of `data-threadless`, which only virtxd uses. */
 const NAMESPACE = "virtxd-threadless";
 
+/** Whether a virtio-blk disk gets an I/O thread. With a limit, that can crash QEMU (`qemu_throttled_job`). */
+export function getsThread(disk: Disk): boolean {
+  return disk.iothread !== false && !isThrottled(disk);
+}
+
+export function isThrottled({ iops, bandwidth }: Disk): boolean {
+  return Boolean(iops || bandwidth);
+}
+
 /** A disk of a domain with its setting `iothread`. */
 export function withThreadSetting(disk: Disk, domain: XmlElement): Disk {
   return pathsIn(domain).includes(disk.path) ? { ...disk, iothread: false } : disk;

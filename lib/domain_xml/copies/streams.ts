@@ -86,7 +86,10 @@ export function withBases(xml: string, disks: ReadonlyMap<string, readonly Strea
   for (const disk of disksIn(document.root)) {
     const bases = disks.get(fileIn(disk));
     if (bases) disk.remove(disk.child("backingStore"));
-    if (bases?.length) disk.append(borrowedChain(bases));
+    if (!bases?.length) continue;
+    disk.append(borrowedChain(bases));
+    // The guest boots while the disk is filled, which would crash it (`qemu_throttled_job`).
+    if (disk.child("iotune")) disk.child("driver")?.set("iothread", undefined);
   }
   return document.print();
 }

@@ -12,6 +12,7 @@ import { attribute, child, children, descend, element, integer, type XmlElement 
 import { dropLeases } from "../devices/leases.ts";
 import { diskElements } from "../parse_devices.ts";
 import { formatAt } from "../../model/storage/disk_ref.ts";
+import { getsThread } from "../threadless.ts";
 
 /** A disk that stays, and its new properties. */
 interface Kept {
@@ -83,7 +84,8 @@ function change({ node, before, after }: Kept, places: Places): XmlNode {
   else if (before.man !== after.man || before.prov !== after.prov) {
     node.put(node.child("alias"), element("alias", { name: places.alias(after, node) }));
   }
-  if (before.bus === after.bus && before.iothread !== after.iothread) {
+  const changesThread = before.iothread !== after.iothread || getsThread(before) !== getsThread(after);
+  if (before.bus === after.bus && after.bus === DiskBus.virtioBlk && changesThread) {
     node.child("driver")?.set("iothread", places.threadFor(after));
   }
   if (before.path !== after.path) {
@@ -152,8 +154,8 @@ class Places {
   }
 
   /** The I/O thread for a disk on virtio-blk, unless it is to have none. */
-  threadFor({ iothread }: Disk): number | undefined {
-    return iothread === false ? undefined : this.#iothread();
+  threadFor(disk: Disk): number | undefined {
+    return getsThread(disk) ? this.#iothread() : undefined;
   }
 
   /** An alias that no other device has. */

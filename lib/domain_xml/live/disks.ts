@@ -27,6 +27,7 @@ import {
   withAttribute,
 } from "./difference.ts";
 import type { Slots } from "./slots.ts";
+import { isThrottled } from "../threadless.ts";
 
 const field = "disks";
 
@@ -152,8 +153,10 @@ export function* changedDisk(
     yield { key: `access to ${key}`, field, what, remedy: AT_START };
   }
   const hasThread = (of: XmlElement) => attribute(child(of, "driver"), "iothread") !== undefined;
+  // Limits change at once. The I/O thread that comes or goes with them waits for the next start.
+  const followsLimits = disk.iothread !== false && (isThrottled(live.disk) || isThrottled(disk));
   const isRetuned = live.disk.cache !== disk.cache || live.disk.detect_zeroes !== disk.detect_zeroes ||
-    (live.disk.bus === disk.bus && hasThread(live.node) !== hasThread(node));
+    (live.disk.bus === disk.bus && !followsLimits && hasThread(live.node) !== hasThread(node));
   if (path !== "" && isRetuned) {
     const what = `change the cache, the detection of zeros or the I/O thread of "${path}"`;
     yield { key: `cache of ${key}`, field, what, remedy: AT_START };

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { bootingOnce } from "../../../lib/domain_xml/boot_order.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
+import { withBases } from "../../../lib/domain_xml/copies/streams.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
 import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { seedDeviceXml } from "../../../lib/domain_xml/seed.ts";
@@ -115,4 +116,25 @@ Deno.test("an old VM gets what it lacks, and a new one lacks nothing", () => {
   const modern = withRootPorts(devices.reduce(withDevice, old), ports);
   assert.deepEqual(shortcomings(modern).devices, []);
   assert.deepEqual([/<memballoon/g, /pcie-root-port/g].map((part) => modern.match(part)?.length), [1, 11]);
+});
+
+Deno.test("a throttled virtio-blk disk has no I/O thread", () => {
+  const limited = (limits: object) => ({ ...PLAIN, osdisk: { ...PLAIN.osdisk, ...limits } });
+  const hasThread = (xml: string) => /<disk [^>]*>\s*<driver [^>]*iothread=/.test(xml);
+  const plain = built(PLAIN);
+  assert.ok(hasThread(plain));
+  for (const limits of [{ iops: 500 }, { bandwidth: 20 }]) {
+    assert.ok(!hasThread(built(limited(limits))));
+    const throttled = editDomainXml(plain, limited(limits), KVM);
+    assert.ok(!hasThread(throttled));
+    assert.ok(hasThread(editDomainXml(throttled, limited({ iops: 0, bandwidth: 0 }), KVM)));
+  }
+});
+
+Deno.test("a live restore takes the I/O thread from a disk that an earlier version has throttled", () => {
+  const bases = new Map([[PLAIN.osdisk.path, [{ path: "/vms/backup.qcow2", format: "qcow2" } as const]]]);
+  const plain = built(PLAIN);
+  const throttled = plain.replace("</disk>", "<iotune><total_iops_sec>5</total_iops_sec></iotune></disk>");
+  assert.match(withBases(plain, bases), / iothread="1"/);
+  assert.doesNotMatch(withBases(throttled, bases), / iothread="1"/);
 });

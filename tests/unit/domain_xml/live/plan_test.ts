@@ -166,3 +166,10 @@ Deno.test("a balloon that tells a little more memory than there is leaves nothin
   );
   assert.deepEqual(pendingChanges(live, domain("")), []);
 });
+
+Deno.test("a limit comes and goes at once, although the disk's I/O thread follows it only at a start", () => {
+  const threaded = domain(disk("data", "vdb", "<driver iothread='1'/>"));
+  const throttled = domain(disk("data", "vdb", "<iotune><total_iops_sec>500</total_iops_sec></iotune>"));
+  assert.deepEqual(plan(threaded, throttled), ["limits"]);
+  assert.deepEqual(plan(throttled, threaded), ["limits"]);
+});
