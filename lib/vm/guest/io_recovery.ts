@@ -18,6 +18,8 @@ import { ruleFor } from "./io_pause_rule.ts";
 const LOOK_MS = 5_000;
 /** The longest pause between attempts. A guest that has run this long begins with the shortest one again. */
 const RETRY_MAX_MS = 300_000;
+/** QEMU may not report an error that comes sooner after the last one (`qemu_io_error_event`). */
+const AFTER_ERROR_MS = 3_000;
 /** With less than this, a guest whose disk was full would be paused again at once. */
 const ROOM_MIB = 32;
 /** Longer than the time between two looks at a pool. */
@@ -68,8 +70,12 @@ export class IoRecovery implements Disposable {
   }
 
   #follow(vm: string): void {
-    if (this.#followed.has(vm)) return;
     const { timers } = this.#o;
+    const known = this.#followed.get(vm);
+    if (known) {
+      known.notBefore = Math.max(known.notBefore, timers.now() + AFTER_ERROR_MS);
+      return;
+    }
     const job = new Job(() => this.#look(vm, followed), { timers, pauseMs: () => LOOK_MS }).runIn(LOOK_MS);
     const followed: Followed = { job, attempts: 0, notBefore: 0, seenAt: timers.now() };
     this.#followed.set(vm, followed);

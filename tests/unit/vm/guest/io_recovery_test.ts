@@ -32,10 +32,14 @@ function paused(disks: readonly string[], operations: readonly Operation[] = [])
   );
   /** The second of each attempt. */
   const attempts: number[] = [];
+  let reportError = (_vm: string) => {};
   const recovery = new IoRecovery({
     monitor: {
       ioPauses,
-      onIoPause: () => new DisposableStack(),
+      onIoPause: (watcher) => {
+        reportError = watcher;
+        return new DisposableStack();
+      },
       domain: (vm) => ({ xml: buildDomainXml(vm, SMALL_VMDEF, CONTEXT, operations) }) as LocalDomain,
     },
     storage: {
@@ -58,7 +62,7 @@ function paused(disks: readonly string[], operations: readonly Operation[] = [])
   const pass = async (seconds: number) => {
     for (let second = 0; second <= seconds; second++) await time.pass(second < seconds ? 1_000 : 0);
   };
-  return { pool, attempts, pass, [Symbol.dispose]: () => recovery[Symbol.dispose]() };
+  return { pool, attempts, pass, reportError, [Symbol.dispose]: () => recovery[Symbol.dispose]() };
 }
 
 Deno.test("attempts to resume get rarer up to five minutes, and a disk that hangs holds up no other VM", async () => {
@@ -86,4 +90,12 @@ Deno.test("a person's pause after the error holds a guest, and an earlier one do
     await guests.pass(10);
     assert.equal(guests.attempts.length, attempts);
   }
+});
+
+Deno.test("a resume waits for 3 s after the latest error, so that QEMU reports the next one", async () => {
+  using guests = paused(["/vms/ds/a.raw"]);
+  await guests.pass(14);
+  guests.reportError(numberedUuid(0));
+  await guests.pass(6);
+  assert.deepEqual(guests.attempts, [5, 20]);
 });
