@@ -19,6 +19,8 @@ import { attempt } from "./attempt.ts";
 import { bridgeProblems } from "./bridge_problems.ts";
 import { caFindings, clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
+import { defectAdvice, type EngineReport, engineReport } from "./defect_advice.ts";
+import { engineVersions } from "./engine_versions.ts";
 import { fenceProblems } from "../features/ha/doctor/fence_problems.ts";
 import { guestfsAdvice } from "../features/backups/doctor/guestfs_advice.ts";
 import { haProblems } from "../features/ha/doctor/ha_problems.ts";
@@ -51,6 +53,8 @@ export interface Diagnosis {
   readonly advice: readonly Problem[];
   /** The predicted failover times, each with what bounds it. Missing without high availability. */
   readonly failover?: readonly string[];
+  /** The versions of QEMU, libvirt and GnuTLS, with their known defects. Missing if libvirt is down. */
+  readonly engines?: readonly EngineReport[];
 }
 
 /**
@@ -140,6 +144,9 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const forTokens = credentials && !("away" in told)
     ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc, config?.compat !== "0.2"))
     : [];
+  const versions = config &&
+    await attempt(new Problems(), "the engines' versions", () => engineVersions(config.libvirtUri));
+  const engines = versions?.map(engineReport);
   return {
     host: plan?.name ?? hostName(libc),
     cluster: credentials?.cluster ?? null,
@@ -150,7 +157,9 @@ export async function diagnose(version: string): Promise<Diagnosis> {
       ...forVms ?? [],
       ...forTokens ?? [],
       ..."away" in told ? [] : caFindings(told, "advice"),
+      ...defectAdvice(engines ?? []),
     ],
+    ...engines && { engines },
     ...!("away" in told) && told.ha.failover && { failover: failoverTexts(told.ha) },
   };
 }

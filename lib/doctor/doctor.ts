@@ -7,6 +7,7 @@ import { sanitize } from "../cli/output/sanitize.ts";
 import { type Terminal, terminalOf } from "../cli/output/terminal.ts";
 import { didYouMean } from "../model/suggest.ts";
 import { type Problem, problemText } from "../setup/problems.ts";
+import { otherDefectLines } from "./defect_advice.ts";
 import { diagnose, type Diagnosis } from "./diagnosis.ts";
 
 const PROGRAM = "virtxd doctor";
@@ -63,7 +64,8 @@ export function parseDoctorArguments(args: readonly string[]): DoctorRequest {
   return { kind: "mistake", message };
 }
 
-function explain({ host, cluster, single, problems, advice, failover = [] }: Diagnosis, out: Terminal): void {
+function explain(diagnosis: Diagnosis, out: Terminal): void {
+  const { host, cluster, single, problems, advice, failover = [], engines = [] } = diagnosis;
   const name = sanitize(host);
   const print = (problem: Problem) =>
     out.line(problemText(problem).split("\n").map((line) => sanitize(line)).join("\n"));
@@ -79,6 +81,10 @@ function explain({ host, cluster, single, problems, advice, failover = [] }: Dia
   for (const text of failover) out.line(`Failover takes ${sanitize(text)}.`);
   if (advice.length > 0) out.line("\nAdvice:");
   advice.forEach(print);
+  const defects = otherDefectLines(engines);
+  if (defects.length === 0) return;
+  out.line("\nDefects of these versions that need no action (see Engine defects in the manual):");
+  for (const line of defects) out.line(`  ${sanitize(line)}`);
 }
 
 function doctorHelp(): string {
@@ -87,7 +93,7 @@ function doctorHelp(): string {
       "Reports what is wrong with this host and its cluster, and how to correct it. It checks the " +
         "programs, services and configuration files, certificates and permissions, clocks and firewalls, " +
         "the shared storage, sanlock and its watchdog, high availability and fence devices, the images of " +
-        "VMs, and what virtxd itself reports. It changes nothing.",
+        "VMs, the known defects of QEMU and libvirt, and what virtxd itself reports. It changes nothing.",
     ),
     `Usage: ${PROGRAM} [options]\n`,
     section("Options", [

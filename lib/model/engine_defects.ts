@@ -27,7 +27,7 @@ export interface EngineDefect {
   readonly consequence: string;
   /** What virtxd does about it. */
   readonly handling: string;
-  /** What is left to the administrator of an affected host. Missing if virtxd avoids the defect. */
+  /** What the administrator of an affected host should do in advance. `doctor` gives it as advice. */
   readonly remedy?: string;
   /** Upstream's commits, issues and CVEs. Empty if the defect is only known from virtxd's own tests. */
   readonly references: readonly string[];
@@ -52,6 +52,79 @@ const DEFECTS = {
       "moved its disks, while it ran on such a QEMU. Check its file systems and databases, and keep the " +
       "backups from before.",
     references: ["issue 3273", "caused by 32125b1460 and 058cfca564", "fixed by 0f51f9c342"],
+  },
+  qemu_qcow2_discard_race: {
+    engine: "QEMU",
+    summary: "A discard during a write to the same cluster can corrupt a qcow2 image",
+    versions: [{ before: "10.0.11" }, { from: "10.1", before: "10.2.4" }, { from: "11.0", before: "11.0.2" }],
+    versionNote: "Debian 12 has it, and Debian 13 had it until its package 10.0.11. A build that has the " +
+      "first fix without the second loses writes on disks with `detect_zeroes`.",
+    consequence: "A cluster stays mapped although it counts as free, so later writes can overwrite it.",
+    handling: "Disks have neither `discard` nor `detect_zeroes` unless you or an imported VM ask for it.",
+    remedy: "If qcow2 disks have `discard=yes`, upgrade QEMU or turn that off. `qemu-img check` finds the " +
+      "damage while the VM is off.",
+    references: ["fixed by b8bfb1478d and 1d47eb6898"],
+  },
+  qemu_throttled_job: {
+    engine: "QEMU",
+    summary: "QEMU crashes or hangs if a guest with a throttled disk is paused or reset during a backup",
+    versions: [{ before: "8.1" }],
+    versionNote: "Debian 12 has it.",
+    consequence: "It takes a virtio-blk disk that has both an I/O thread and an `iops` or `bandwidth` " +
+      "limit. Replication and live restores run the same kind of job. Merges and disk moves do not.",
+    handling: "On every version, a virtio-blk disk gives up its I/O thread when it gets a limit, or is " +
+      "restored live with one. A running guest keeps the thread until it is stopped.",
+    remedy: "Stop and start a VM after you have limited one of its virtio-blk disks. If virtxd up to 0.5.0 " +
+      "or virsh set the limit, first run `virtx vm update VM --disk PATH,iothread=no`.",
+    references: ["issue 2276", "fixed by 2d19629581"],
+  },
+  qemu_ide_reset: {
+    engine: "QEMU",
+    summary: "A reset during a write to a SATA or IDE disk can overwrite its first sector",
+    versions: [{ before: "7.2.7" }, { from: "8.0", before: "8.1.3" }],
+    versionNote: "Debian 12 has had the fix since its package deb12u3.",
+    consequence: "The guest loses its partition table.",
+    handling: "virtxd cannot prevent it. virtio disks are not affected.",
+    remedy: "Upgrade QEMU if VMs have SATA or IDE disks.",
+    references: ["CVE-2023-5088"],
+  },
+  qemu_io_uring_stall: {
+    engine: "QEMU",
+    summary: "With io_uring, a request that has to be resubmitted can wait until the next one arrives",
+    versions: [{ before: "10.0.7" }, { from: "10.1", before: "10.1.3" }],
+    consequence: "An otherwise idle disk, or a job on it, stalls. No data is lost.",
+    handling: "virtxd uses io_uring by default. `aio=threads` on a disk avoids the defect.",
+    references: ["fixed by eb3e5de450 in 10.0.7, and by 2bb0153cd8 in 10.1.3"],
+  },
+  qemu_io_error_event: {
+    engine: "QEMU",
+    summary: "QEMU withholds the report of an I/O error that follows another within a second",
+    versions: [
+      { from: "9.2", before: "10.0.9" },
+      { from: "10.1", before: "10.1.5" },
+      { from: "10.2", before: "10.2.2" },
+    ],
+    consequence: "The guest is paused without a reason, so it is not resumed when its storage recovers.",
+    handling: "virtxd waits at least 3 s after each I/O error before it resumes a guest, on every version.",
+    references: ["caused by 2155d2dd7f", "fixed by 544ddbb637"],
+  },
+  qemu_mirror_deadlock: {
+    engine: "QEMU",
+    summary: "A merge or mirror can deadlock QEMU",
+    versions: [{ from: "8.2", before: "8.2.3" }],
+    consequence: "The guest hangs, and has to be killed.",
+    handling: "virtxd cannot prevent it, and reports the QEMU as hung.",
+    remedy: "Upgrade QEMU before you delete snapshots of running VMs or move their disks.",
+    references: ["caused by 004915a96a", "fixed by ae5a40e858"],
+  },
+  qemu_multifd_from_older: {
+    engine: "QEMU",
+    summary: "A migration with parallel connections fails if the source has a QEMU before 9.0",
+    versions: [{ from: "9.1", before: "9.2.1" }],
+    consequence: "The target rejects the data, and the guest stays on the source.",
+    handling: "virtxd cannot prevent it. Over TLS it may use a parallel connection without being asked to.",
+    remedy: "Upgrade QEMU before you migrate running VMs here from a QEMU before 9.0.",
+    references: ["issue 2720", "fixed by b93d897ea2"],
   },
   qemu_sync_mirror_start: {
     engine: "QEMU",
@@ -94,7 +167,7 @@ const DEFECTS = {
     versions: [{ before: "8.2" }],
     consequence: "A guest ends as in a power failure while a live restore or import fills its disk.",
     handling: "Such disks are created without subclusters, on every version.",
-    references: [],
+    references: ["fixed by fc6b211f92"],
   },
   qemu_postcopy_multifd: {
     engine: "QEMU",
@@ -154,7 +227,65 @@ const DEFECTS = {
       "Builds of older versions with the same commit are reported to fail too, such as RHEL 9.8's.",
     consequence: "libvirt cannot move a VM that is off. The VM stays on the source.",
     handling: "virtxd moves the definition without libvirt's offline migration.",
-    references: ["caused by a4f610ff", "fixed by 59fde80f"],
+    references: ["issue 865", "caused by a4f610ff", "fixed by 59fde80f"],
+  },
+  libvirt_postcopy_resume: {
+    engine: "libvirt",
+    summary: "The target's libvirt crashes when an interrupted post-copy migration is resumed",
+    versions: [{ from: "11.2", before: "11.4" }],
+    versionNote: "Debian 13 has it, at least up to its package deb13u3.",
+    consequence:
+      "If the network fails during post-copy, the guest stays frozen with its memory on two hosts.",
+    handling:
+      "Post-copy is only used on request. The dry run of a migration that allows it warns of such a " +
+      "target.",
+    remedy: "Do not allow post-copy to this host. If a guest is already stuck, upgrade libvirt here while " +
+      "both QEMUs keep running, or kill the VM and start it again.",
+    references: ["release notes of 11.4.0"],
+  },
+  libvirt_backup_monitoring: {
+    engine: "libvirt",
+    summary: "libvirt can crash if it is asked for a guest's statistics during a backup",
+    versions: [{ before: "10.8" }],
+    consequence: "The calls in progress fail, and the backup may fail. Guests keep running.",
+    handling: "virtxd reconnects when libvirt is back. A backup only counts if libvirt reports its success.",
+    references: ["release notes of 10.8.0"],
+  },
+  libvirt_migration_shutdown: {
+    engine: "libvirt",
+    summary: "libvirt can crash if a guest shuts down while it is migrated",
+    versions: [{ before: "10.5" }],
+    consequence: "The calls and migrations in progress fail. Other guests keep running.",
+    handling: "When libvirt is back, virtxd asks both hosts where the VM is, and leaves it on one of them.",
+    references: ["release notes of 10.5.0"],
+  },
+  libvirt_root_squash: {
+    engine: "libvirt",
+    summary: 'Saves and migrations can fail with "Unknown error 255" on NFS that squashes root',
+    versions: [{ from: "10.1", before: "10.4" }],
+    consequence: "The operation fails, and the guest keeps running.",
+    handling: "virtxd cannot prevent it.",
+    remedy: "Upgrade libvirt if a pool is exported with `root_squash`.",
+    references: ["release notes of 10.4.0"],
+  },
+  libvirt_vmx_migration: {
+    engine: "libvirt",
+    summary: "Guests with the CPU flag vmx cannot migrate from or to libvirt before 9.10",
+    versions: [{ from: "9.10", before: "10.2" }],
+    consequence: "The migration fails over `vmx-*` features, and the guest stays on the source. On Intel " +
+      "hosts, `host-model` can include that flag.",
+    handling: "virtxd cannot prevent it. Stop such a VM to move it.",
+    references: ["release notes of 10.2.0"],
+  },
+  libvirt_apparmor_merge: {
+    engine: "libvirt",
+    summary: "libvirt's AppArmor profile denies writes to backing files, even for its own merges",
+    versions: [{ before: "12.1" }],
+    consequence: "The snapshots of a running guest cannot be deleted.",
+    handling: "virtxd lifts that rule for just the files being merged, and libvirt regenerates the profile " +
+      "afterwards. A backup does the same briefly, to delete its old bitmap. Shared base images stay " +
+      "read-only. A screenshot also regenerates the profile, so virtxd refuses them during a merge.",
+    references: ["release notes of 12.1.0"],
   },
   libvirt_incoming_phantom: {
     engine: "libvirt",
@@ -169,11 +300,10 @@ const DEFECTS = {
   libvirt_parallel_tls_name: {
     engine: "libvirt",
     summary: "With parallel connections, a migration's disks are sent to a TLS host name that is empty",
-    versions: [{ before: "9.1" }],
-    versionNote: "It was seen on 9.0. Which version fixed it is unknown.",
+    versions: [{ before: "10.3" }],
     consequence: "The target's certificate is rejected, and the migration fails.",
     handling: "virtxd passes the name explicitly, on every version.",
-    references: [],
+    references: ["release notes of 10.3.0"],
   },
   libvirt_tls_reload: {
     engine: "libvirt",

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The versions of libvirt and QEMU that added a feature or changed on purpose. Bugs are in engine_defects.ts. */
+/** The versions of libvirt and QEMU that added a feature. Bugs are in engine_defects.ts. */
 import { versionNumber } from "./version_number.ts";
 
 const FIRST_VERSIONS = {

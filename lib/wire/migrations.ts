@@ -82,6 +82,8 @@ const TargetCheckSchema = z.object({
    * Set if this host is chosen and the migration follows. The host then keeps memory for the VM.
    */
   follows: z.literal(true).optional(),
+  /** Set if the migration may switch to post-copy. */
+  postCopy: z.literal(true).optional(),
   /** Set if memory is sent by TLS. See vm/migration/rekeying.ts. */
   tls: z.object({
     /** Whether the guest's QEMU survives new keys. */

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { defectsOf } from "../../lib/model/engine_defects.ts";
+import { versionNumber } from "../../lib/model/version_number.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
 import { powerFailure } from "../../scripts/lab/faults/power.ts";
 import { skewedClock } from "../../scripts/lab/faults/clock.ts";
@@ -158,6 +160,18 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
       const { code, stdout } = await first.run(["virtxd", "doctor"], { timeoutMs: 120_000 });
       return (code === 0 && /^virt1 and its cluster are healthy\.$/m.test(stdout)) || undefined;
     }, PATIENCE_MS);
+  });
+
+  await step("the engines are named with their versions, and their defects are no problems", async () => {
+    const { engines, problems } = JSON.parse(await sh("virtxd doctor -o json"));
+    const version = /version (\d+\.\d+\.\d+)/.exec(await sh("qemu-img --version"))?.[1] ?? "";
+    assert.deepEqual(engines.map(({ engine }: { engine: string }) => engine), ["QEMU", "libvirt", "GnuTLS"]);
+    assert.deepEqual(engines[0], {
+      engine: "QEMU",
+      version,
+      defects: defectsOf("QEMU", versionNumber(version)),
+    });
+    assert.deepEqual(problems, []);
   });
 
   await step("services and storage", async () => {

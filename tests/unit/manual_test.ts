@@ -13,7 +13,7 @@ import { CATALOGUE } from "../support/cli_catalogue.ts";
 
 const PAGES = readPages();
 const INDEX = `${MANUAL}/README.md`;
-const GENERATED = /\/reference\/(cli|configuration|vm-definition|errors|metrics)\.md$/;
+const GENERATED = /\/reference\/(cli|configuration|vm-definition|errors|metrics|engine-defects)\.md$/;
 const HANDWRITTEN = [...PAGES].filter(([path]) => !GENERATED.test(path));
 const README_MAX_BYTES = 8_000, PAGE_MAX_BYTES = 15_000;
 const SETUP: readonly SetupCommand[] = ["init", "join", "leave", "install", "recover"];

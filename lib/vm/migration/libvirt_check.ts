@@ -6,7 +6,7 @@ import {
   parseOfferedDevices,
 } from "../../domain_xml/mod.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { affectedVersions } from "../../model/engine_defects.ts";
+import { affectedVersions, hasDefect } from "../../model/engine_defects.ts";
 import { hasFeature } from "../../model/engine_features.ts";
 import { NetType } from "../../model/enums.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
@@ -15,16 +15,21 @@ import type { TargetCheck } from "../../wire/migrations.ts";
 import type { Obstacles } from "./migration_obstacles.ts";
 
 /** The libvirt that is asked whether it can run a VM: this host's, or another host's. */
-export type AskedLibvirt = Pick<
-  Hypervisor,
-  | "capabilities"
-  | "domains"
-  | "hypervisorVersion"
-  | "domainCapabilities"
-  | "compareCpu"
-  | "activeNetworks"
-  | "requireObject"
->;
+export type AskedLibvirt =
+  & Pick<
+    Hypervisor,
+    | "capabilities"
+    | "domains"
+    | "hypervisorVersion"
+    | "domainCapabilities"
+    | "compareCpu"
+    | "activeNetworks"
+    | "requireObject"
+  >
+  & {
+    /** Only known for this host's. */
+    readonly libvirtVersion?: number;
+  };
 
 /**
  * Why libvirt on the target cannot run a VM. The messages are from the point of view of the target.
@@ -36,6 +41,15 @@ export async function checkLibvirt(
   obstacles: Obstacles,
 ): Promise<void> {
   const guest = await platform(libvirt, request, obstacles);
+  const version = libvirt.libvirtVersion;
+  if (request.postCopy && version !== undefined && hasDefect("libvirt_postcopy_resume", version)) {
+    obstacles.warn(
+      "postcopy_resume",
+      `libvirt ${
+        dotted(version)
+      } cannot resume post-copy after a network failure, unless the fix was backported`,
+    );
+  }
   await Promise.all([
     unique(libvirt, request, obstacles),
     guest && machineAndProcessor(libvirt, request, guest, obstacles),
@@ -98,10 +112,11 @@ async function machineAndProcessor(
     const qemu = await libvirt.hypervisorVersion();
     const gainsFlags = hasFeature("qemu_topology_flags", qemu) &&
       !hasFeature("qemu_topology_flags", request.qemuVersion);
+    const mayRefuse = hasDefect("libvirt_topology_flags", libvirt.libvirtVersion ?? 0);
     // QEMU supports this if the machine type is the same, but it is tested less.
     if (minor(qemu) < minor(request.qemuVersion)) {
       obstacles.warn("qemu_version", `QEMU ${dotted(qemu)} is older than ${dotted(request.qemuVersion)}`);
-    } else if (gainsFlags && arch === "x86_64" && isMulticore(cpu)) {
+    } else if (gainsFlags && mayRefuse && arch === "x86_64" && isMulticore(cpu)) {
       // Only a warning, because a distribution may backport libvirt's fix.
       obstacles.warn(
         "qemu_version",

@@ -36,6 +36,7 @@ export const OBSTACLES = {
   away: "its libvirt is unreachable",
   certificate: "a QEMU has no valid certificate, so that the guest's memory cannot be encrypted",
   rekeying: "GnuTLS on either host limits what one connection can send safely (soft)",
+  postcopy_resume: "post-copy is allowed, and its libvirt is known to crash when that is resumed (soft)",
   defined: "a VM with that UUID, or with its name in libvirt, is there already",
   arch: "another architecture",
   domain_type: "it lacks KVM, or another hypervisor",

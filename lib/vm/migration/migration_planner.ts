@@ -123,6 +123,7 @@ export class MigrationPlanner {
       isDormant: !live && !options.willStart && !request.autostart && monitor.isDormant(uuid),
       ignoresMemory: options.ignore_memory,
       residentMiB: live ? monitor.demand(uuid)?.residentMiB : undefined,
+      ...live && options.convergence.includes("postcopy") && { postCopy: true } as const,
     };
     return { ...request, check };
   }

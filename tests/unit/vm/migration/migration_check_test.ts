@@ -117,7 +117,7 @@ class Target implements AsyncDisposable {
     assert.equal(verdict.host, HERE);
     assert.equal(
       verdict.fits,
-      verdict.obstacles.every(({ code }) => ["qemu_version", "settings"].includes(code)),
+      verdict.obstacles.every(({ code }) => ["qemu_version", "postcopy_resume", "settings"].includes(code)),
     );
     for (const { code } of verdict.obstacles) assert.ok(code in OBSTACLES, code);
     return verdict.obstacles.map(({ code, message }) => [code, message]);
@@ -139,15 +139,17 @@ Deno.test("only the chosen target keeps memory for a guest", async () => {
 
 Deno.test("a multi-core guest that moves up to QEMU 10 gets a warning", async () => {
   await using target = await Target.create();
-  const warns = async (cores: number, more = {}) => {
+  const warns = async (cores: number, more = {}, libvirtVersion = 11_003_000) => {
     const cpu = `<cpu><model>qemu64</model><topology sockets="2" cores="${cores}" threads="1"/></cpu>`;
     const obstacles = await target.check({ ...target.fits, cpu, ...more }, {
       hypervisorVersion: () => Promise.resolve(10_000_002),
+      libvirtVersion,
     });
     return obstacles.join().includes("extra features: ht");
   };
   assert.deepEqual([await warns(1), await warns(2), await warns(12)], [false, true, true]);
   assert.equal(await warns(2, { qemuVersion: 10_000_000 }), false);
+  assert.equal(await warns(2, {}, 11_010_000), false);
   assert.equal(await warns(2, { live: false }), false);
 });
 
@@ -284,6 +286,13 @@ const SEEDED: readonly {
     code: "qemu_version",
     says: /QEMU 7\.2\.22 is older than 8\.0\.3/,
     guest: { qemuVersion: 8_000_003 },
+  },
+  {
+    what: "a libvirt that cannot resume post-copy",
+    code: "postcopy_resume",
+    says: /libvirt 11\.3\.0 cannot resume post-copy/,
+    guest: { postCopy: true },
+    libvirt: { libvirtVersion: 11_003_000 },
   },
   {
     what: "no UEFI",

@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { silentLogger } from "../diagnostics/log.ts";
+import { shownName } from "../domain_xml/summary.ts";
+import { readXml } from "../domain_xml/xml/read.ts";
+import { RunningQemuVersions } from "../libvirt/calls/qemu_version.ts";
+import { Hypervisor } from "../libvirt/hypervisor.ts";
+import { installedGnutls } from "../libvirt/migration/gnutls.ts";
+import type { Engine } from "../model/engine_defects.ts";
+import { versionNumber } from "../model/version_number.ts";
+
+/** A version of an engine on this host, as libvirt encodes versions. */
+export interface EngineVersion {
+  readonly engine: Engine;
+  readonly version: number;
+  /** Only for a QEMU that is not the installed one: the names of the VMs that still run it. */
+  readonly vms?: readonly string[];
+}
+
+/** The installed engines, and the other QEMUs that guests run. @throws VirtxError if libvirt is down */
+export async function engineVersions(uri: string): Promise<readonly EngineVersion[]> {
+  await using hypervisor = await Hypervisor.open({ uri, log: silentLogger });
+  if (hypervisor.driver !== "QEMU") return [];
+  const installed = await hypervisor.hypervisorVersion();
+  const running = new RunningQemuVersions();
+  const others = new Map<string, number>();
+  const names = new Map<string, string>();
+  for (const { uuid, name } of await hypervisor.domains()) {
+    const pid = hypervisor.qemuPid(uuid, name);
+    const version = pid === undefined ? undefined : await running.of(pid);
+    if (version !== undefined && version !== installed) others.set(uuid, version);
+    names.set(uuid, name);
+  }
+  const { found } = await hypervisor.definitions(
+    [...others.keys()],
+    (xml) => shownName(readXml(xml, "domain", "kept")),
+  );
+  const gnutls = installedGnutls();
+  return [
+    { engine: "QEMU", version: installed },
+    ...Array.from(Map.groupBy(others, ([, version]) => version), ([version, guests]): EngineVersion => ({
+      engine: "QEMU",
+      version,
+      vms: guests.map(([uuid]) => found.get(uuid) ?? names.get(uuid) ?? uuid).sort(),
+    })),
+    { engine: "libvirt", version: hypervisor.libvirtVersion },
+    ...gnutls ? [{ engine: "GnuTLS", version: versionNumber(gnutls.version) } as const] : [],
+  ];
+}
