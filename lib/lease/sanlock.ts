@@ -139,7 +139,14 @@ export class Sanlock implements LeaseEngine {
   }
 
   async hosts(id = 0): Promise<readonly EngineHost[]> {
-    return (await this.#hosts(id)).map(hostIn);
+    const hosts = (await this.#hosts(id)).map(hostIn);
+    if (!hosts.some(({ state }) => state === "unknown")) return hosts;
+    // sanlock 5 judges its own host like any other, and so calls it unknown until its second renewal.
+    const place = await this.place();
+    const isThisHost = (host: EngineHost) => place?.phase === "joined" && host.id === place.id;
+    return hosts.map((host) =>
+      isThisHost(host) && host.state === "unknown" ? { ...host, state: "live" } : host
+    );
   }
 
   /** The library only knows what the last renewal read before it wrote. The exact time takes the client. */
