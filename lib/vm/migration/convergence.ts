@@ -71,7 +71,8 @@ export class Convergence {
     const pass = job.iteration ?? 0;
     if (pass <= this.#pass) return { kind: "none" };
     this.#pass = pass;
-    return expectedDowntimeMs(job) <= this.#downtimeMs ? { kind: "none" } : this.#measure(job, pass);
+    if (expectedDowntimeMs(job) <= this.#downtimeMs || !isFallingBehind(job)) return { kind: "none" };
+    return this.#measure(job, pass);
   }
 
   #measure(job: DomainJob, pass: number): ConvergenceAction {
@@ -101,6 +102,14 @@ export class Convergence {
 /** How long the guest would be paused if it stopped now, in milliseconds. */
 export function expectedDowntimeMs({ memoryRemaining = 0, memoryRate = 0 }: Partial<DomainJob>): number {
   return memoryRate > 0 ? Math.round(1_000 * memoryRemaining / memoryRate) : Infinity;
+}
+
+/**
+ * Whether the guest writes at least half as fast as its memory is sent. Otherwise each pass halves what is
+ * left. QEMU reports a rate as 0 until it has measured it, and a small guest is in its last pass by then.
+ */
+function isFallingBehind({ memoryRate = 0, memoryDirtyRate = Infinity }: DomainJob): boolean {
+  return memoryRate > 0 && 2 * memoryDirtyRate >= memoryRate;
 }
 
 function progressOf(job: DomainJob): string {

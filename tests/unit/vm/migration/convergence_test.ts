@@ -73,6 +73,17 @@ Deno.test("giveup comes last, and says how fast the guest writes", () => {
   assert.match(action.reason, /500 MiB left, 200 MiB\/s written, 100 MiB\/s sent/);
 });
 
+Deno.test("a migration is left alone while QEMU has not measured its rates, or while it gains quickly", () => {
+  const next = (rates: Partial<DomainJob>) =>
+    new Convergence({ deadline: 0, convergence: ["giveup"] }).next({ ...pass(3, 500), ...rates }, 0).kind;
+  assert.equal(next({ memoryRemaining: 0, memoryRate: 0, memoryDirtyRate: 0 }), "none");
+  assert.equal(next({ memoryRate: undefined }), "none");
+  assert.equal(next({ memoryRemaining: 0.4 * MIB, memoryRate: 0.3 * MIB, memoryDirtyRate: 0 }), "none");
+  assert.equal(next({ memoryDirtyRate: 49 * MIB }), "none");
+  assert.equal(next({ memoryDirtyRate: 50 * MIB }), "giveup");
+  assert.equal(next({ memoryDirtyRate: undefined }), "giveup");
+});
+
 Deno.test("throttle: QEMU is given time to slow the guest down, or until it cannot slow it down more", () => {
   assert.equal(actions(["throttle", "giveup"], 40).indexOf("giveup"), 14);
   assert.equal(actions(["throttle", "giveup"], 40, (n) => n > 5 ? 99 : 20).indexOf("giveup"), 5);
