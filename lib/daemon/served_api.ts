@@ -102,7 +102,7 @@ export async function serveApi(
     luns: vms.luns,
     volumePools: vms.volumePools,
     networkPools: vms.networkPools,
-    poolProbe: lazyPoolProbe(held, context, parts),
+    poolChecks: { probe: lazyPoolProbe(held, context, parts), failedChecks: storage.pools.failedChecks },
     poolFiles: lazyPoolFiles(held, context, parts),
     iscsiSessions: new IscsiSessions({
       initiator: new OpenIscsi(parts.libc),

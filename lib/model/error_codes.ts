@@ -55,6 +55,10 @@ export const SPECIFIC_CODES = {
   unreadable_definition: { kind: "conflict", meaning: "The VM's definition cannot be read" },
   deletion_protected: { kind: "conflict", meaning: "The VM's deletion protection forbids this" },
   disk_in_use: { kind: "conflict", meaning: "A disk belongs to another VM" },
+  pool_locks_failed: {
+    kind: "conflict",
+    meaning: "A check has shown that the pool's file locks miss a host, so it takes no new disks",
+  },
   lease_held: { kind: "conflict", meaning: "A host holds the lease of the VM or of a disk" },
   ha_unfit: { kind: "conflict", meaning: "The VM could not be restarted safely" },
   no_suitable_host: { kind: "conflict", meaning: "No host can take the VM" },

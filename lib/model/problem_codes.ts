@@ -76,6 +76,7 @@ export const PROBLEM_CODES = {
   notification_failing: ["warning", "Check the receiver with virtx notify test"],
   object_rejected: ["warning", "Review the setting, and set it again"],
   peer_data_invalid: ["warning", "Compare the hosts' versions, and see the log of virtxd"],
+  pool_check_failed: ["warning", "Fix the cause that virtx storage get shows, then run virtx storage check"],
   pool_degraded: ["warning", "See the status that the storage itself reports"],
   pool_filling: ["warning", "See virtx storage files for what takes the space, or grow the pool"],
   pool_full: ["critical", "Free space, for example with virtx trash empty --all, or grow the pool"],

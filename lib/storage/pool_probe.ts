@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../diagnostics/defect.ts";
-import { errorMessage, VirtxError } from "../model/error.ts";
+import { errorMessage, isAway, VirtxError } from "../model/error.ts";
 import { OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
+import type { PoolView } from "../model/storage/pool.ts";
 import { isUuid } from "../model/uuid.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
@@ -27,8 +28,8 @@ const NOTHING: PoolFindings = { problems: [], warnings: [], seen: [], tried: [] 
 export interface PoolProbeOptions {
   /** The shared storage, /vms. */
   readonly tree: Tree;
-  readonly watch: Pick<PoolWatch, "lookAt" | "forget">;
-  readonly pools: Pick<Pools, "add" | "forget">;
+  readonly watch: Pick<PoolWatch, "lookAt" | "forget" | "reloadFailures">;
+  readonly pools: Pick<Pools, "add" | "forget" | "identity">;
   /** Fault points: `pool.step.` and the name of each step, after it. */
   readonly fault?: FaultHook | undefined;
   /** Replace {@link STEP_MS} and {@link HOLD_MS}, for tests. */
@@ -80,7 +81,7 @@ export class PoolProbe implements Disposable {
       return { ...NOTHING, ...findings };
     } catch (error) {
       if (isDefect(error)) throw error;
-      return { ...NOTHING, problems: [problemText(request.path, error)] };
+      return { ...NOTHING, problems: [problemText(request.path, error)], conclusive: !isAway(error) };
     }
   }
 
@@ -90,8 +91,15 @@ export class PoolProbe implements Disposable {
         return await this.#write(path, check);
       case "compare":
         return await this.#compare(path, check);
-      case "end":
+      case "end": {
+        const expired = !this.#open.has(check);
         await this.#end(check);
+        return { expired };
+      }
+      case "identify":
+        return { filesystem: await this.#o.pools.identity(path, { assignsId: true }) };
+      case "reload":
+        await this.#o.watch.reloadFailures(path);
         return {};
       case "add":
         await this.#requireMounted(path, true);
@@ -106,12 +114,24 @@ export class PoolProbe implements Disposable {
   }
 
   async #write(path: string, check: string): Promise<Partial<PoolFindings>> {
-    const { tree, watch } = this.#o;
-    const pool = await watch.lookAt(path);
+    const pool = await this.#o.watch.lookAt(path);
     if (pool === undefined || pool.fault?.health === "not_mounted") {
-      return { problems: [`no file system is mounted at ${path}`] };
+      return { problems: [`no file system is mounted at ${path}`], conclusive: true };
     }
-    if (pool.fault !== undefined) return { problems: [pool.fault.reason] };
+    if (pool.fault?.health === "silent") return { problems: [pool.fault.reason] };
+    const mounted = { filesystem: await this.#o.pools.identity(path), shared: pool.kind !== "local" };
+    if (pool.fault !== undefined) return { ...mounted, problems: [pool.fault.reason], conclusive: true };
+    try {
+      return { ...mounted, ...await this.#begin(pool, check) };
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return { ...mounted, problems: [problemText(path, error)], conclusive: !isAway(error) };
+    }
+  }
+
+  async #begin(pool: PoolView, check: string): Promise<Partial<PoolFindings>> {
+    const { tree } = this.#o;
+    const { path } = pool;
     if (this.#open.has(check) || this.#open.size >= OPEN_MAX) {
       return { problems: ["too many checks are in progress on this host; try again in a few minutes"] };
     }
@@ -130,7 +150,14 @@ export class PoolProbe implements Disposable {
     const { flaws, warnings = [], client } = pool;
     const unlockable = `files in ${path} cannot be locked, so nothing keeps two hosts from using one disk`;
     const problems = [...flaws, ...file.lock === undefined ? [unlockable] : []];
-    return { token, latency, problems, warnings: [...warnings], ...(client !== undefined && { client }) };
+    return {
+      token,
+      latency,
+      problems,
+      conclusive: true,
+      warnings: [...warnings],
+      ...(client !== undefined && { client }),
+    };
   }
 
   /** Returns how long the write took, in milliseconds. */

@@ -4,7 +4,9 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, isAway } from "../model/error.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
+import { failedCheckText } from "./check_failures.ts";
 import {
+  type HostFailure,
   isFull,
   POOL_LOOK_MS,
   POOL_SILENT_MS,
@@ -45,7 +47,7 @@ export interface PoolWatchOptions {
   readonly libc: Pick<Libc, "readKernelFile" | "findKernelFile">;
   /** The shared storage, /vms. */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded">;
+  readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded" | "failures">;
   /** Why the storage at /vms itself cannot be used. */
   readonly fault: () => PoolFault | undefined;
   /** sanlock's io_timeout, if this host uses leases. */
@@ -69,6 +71,10 @@ interface Pool {
   lastInodes?: number | undefined;
   /** What the last look has found wrong. */
   fault: PoolFault | undefined;
+  /** What checks have proved against it, as last read. */
+  failures: readonly HostFailure[];
+  /** Reads them. That is apart from the measurement, so that a slow /vms does not count against the pool. */
+  readonly reloads: SingleFlight<void>;
   /** Measures it. */
   readonly looks: SingleFlight<void>;
   /** When the first of the slow answers in a row was asked for. Undefined if the last one was quick. */
@@ -126,6 +132,7 @@ export class PoolWatch implements Disposable {
         lease,
         warnings: fault ? [] : [...this.#strainOf(path, pool), ...leaseWarnings(path, lease)],
         client: pool.isMounted && mount?.type === "nfs4" ? nfsClientName(this.#o.libc) : undefined,
+        ...pool.isMounted && pool.failures.length > 0 && { failures: pool.failures },
       };
     });
   }
@@ -134,7 +141,19 @@ export class PoolWatch implements Disposable {
   async look(): Promise<void> {
     this.#learnMounts();
     const ready = [...this.#pools.values()].filter(({ looks }) => looks.running === undefined);
-    await Promise.all([...ready.map(({ looks }) => looks.run()), this.#learnRecords()]);
+    const unread = ready.filter(({ reloads }) => reloads.running === undefined);
+    await Promise.all([
+      ...ready.map(({ looks }) => looks.run()),
+      ...unread.map(({ reloads }) => reloads.run()),
+      this.#learnRecords(),
+    ]);
+  }
+
+  /** Reads the failed checks of a pool now, because they have changed. */
+  async reloadFailures(path: string): Promise<void> {
+    const reloads = this.#pools.get(path)?.reloads;
+    await reloads?.running; // it may have read them before the change
+    await reloads?.run();
   }
 
   /** Looks at one pool now, and waits for no other. Undefined if this host does not know it. */
@@ -147,7 +166,9 @@ export class PoolWatch implements Disposable {
   /** Drops a pool from the list, unless it is mounted. */
   forget(path: string): void {
     this.#learnMounts();
-    if (!this.#pools.get(path)?.isMounted) this.#pools.delete(path);
+    if (this.#pools.get(path)?.isMounted) return;
+    this.#pools.delete(path);
+    this.#o.health.clear(`check ${path}`);
   }
 
   #learnMounts(): void {
@@ -187,8 +208,31 @@ export class PoolWatch implements Disposable {
   }
 
   #add(path: string, mount: Mount | undefined): void {
-    const pool: Pool = newPool(mount, new SingleFlight(() => this.#measureUntilSure(path, pool)));
+    const pool: Pool = newPool(mount, {
+      looks: new SingleFlight(() => this.#measureUntilSure(path, pool)),
+      reloads: new SingleFlight(() => this.#readFailures(path, pool)),
+    });
     this.#pools.set(path, pool);
+  }
+
+  async #readFailures(path: string, pool: Pool): Promise<void> {
+    const { pools, tree, health, log } = this.#o;
+    // An empty mount point at /vms would have no records, and clear the problem.
+    if (this.#o.fault() !== undefined || tree.files.refusal() !== undefined) return;
+    try {
+      pool.failures = pool.isMounted ? await pools.failures(path) : [];
+    } catch (error) {
+      if (isDefect(error)) throw error;
+      return; // what was last read stands, and the pool's health reports the cause
+    }
+    const { failures } = pool;
+    const cause = `check ${path}`;
+    if (failures.length === 0 || !this.#pools.has(path)) return void health.clear(cause);
+    const reason = failedCheckText(path, failures);
+    const severity = failures.some(({ missesLocks }) => missesLocks) ? "critical" : "warning";
+    if (health.report(cause, { code: "pool_check_failed", subject: `pool:${path}`, severity, reason })) {
+      log.warn("a pool has failed its check", { reason });
+    }
   }
 
   /** A single slow answer may be the fault of this host, so the question is repeated at once. */
@@ -328,14 +372,15 @@ function kindOf(mount: Mount | undefined): PoolView["kind"] {
   return isNfs(mount) ? "nfs" : isForSeveralHosts(mount) ? "shared" : "local";
 }
 
-function newPool(mount: Mount | undefined, looks: Pool["looks"]): Pool {
+function newPool(mount: Mount | undefined, tasks: Pick<Pool, "looks" | "reloads">): Pool {
   return {
     mount,
     isMounted: mount !== undefined,
     figures: undefined,
     isReadOnly: false,
     fault: undefined,
-    looks,
+    failures: [],
+    ...tasks,
     slowSince: undefined,
     askedAt: undefined,
   };

@@ -3,12 +3,14 @@ import { dirname } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { imageKey } from "../model/storage/lease_key.ts";
 import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
-import { isPoolPath } from "../model/storage/pool.ts";
+import { missedLocksRemedy, missedLocksText, worstPerHost } from "./check_failures.ts";
+import { type HostFailure, isPoolPath } from "../model/storage/pool.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { isForSeveralHosts, type Mount, mountOf, MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
+import { FailedChecks, type FileSystemIdentity, isAbout } from "./failed_checks.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE, type StorageId } from "./storage_id.ts";
 
 /** The directory of the records on the shared storage. */
@@ -36,6 +38,7 @@ export interface PoolsOptions {
  * otherwise one file has two paths, and two VMs could get it.
  */
 export class Pools {
+  readonly failedChecks: FailedChecks;
   readonly #o: PoolsOptions;
   readonly #mountsIn = mountsParser();
   /** What this host has mounted, by the mount point. All are recorded. */
@@ -43,6 +46,7 @@ export class Pools {
 
   constructor(options: PoolsOptions) {
     this.#o = options;
+    this.failedChecks = new FailedChecks(options.tree);
   }
 
   /**
@@ -206,6 +210,43 @@ export class Pools {
   async intruderAt(path: string): Promise<string | undefined> {
     const own = await this.#idIn(idFileAt(path));
     return own && intruderText(path, own, await this.#idIn(idRecordOf(path)));
+  }
+
+  /** Identifies what this host has mounted as a pool beside /vms. Undefined if nothing is. */
+  async identity(path: string, { assignsId = false } = {}): Promise<FileSystemIdentity | undefined> {
+    const mount = this.mounted().get(path);
+    if (mount === undefined) return undefined;
+    const stored = assignsId ? await this.#idAt(path) : await this.#idIn(idFileAt(path));
+    return { id: stored?.id, source: `${mount.type} ${mount.source}${mount.root}` };
+  }
+
+  /** What checks have proved against the file system that this host has mounted as a pool. Reads afresh. */
+  async failures(pool: string): Promise<readonly HostFailure[]> {
+    let records = await this.failedChecks.read(pool);
+    // The records of /vms are on that file system itself.
+    if (records.length > 0 && pool !== SHARED_ROOT) {
+      const mounted = await this.identity(pool);
+      records = records.filter((record) => mounted !== undefined && isAbout(record, mounted));
+    }
+    return worstPerHost(records.flatMap(({ failures }) => failures));
+  }
+
+  /** Why QEMU's lock on a file below /vms/ds misses other hosts. Undefined unless a check has proved it. */
+  async missedLocks(path: string): Promise<string | undefined> {
+    const pool = this.#poolOf(path);
+    return missedLocksText(pool, await this.failures(pool));
+  }
+
+  /** Makes sure that the pool of a path takes new disks. @throws VirtxError pool_locks_failed */
+  async requireSharedLocks(path: string): Promise<void> {
+    const reason = await this.missedLocks(path);
+    if (reason === undefined) return;
+    const remedy = missedLocksRemedy(this.#poolOf(path));
+    throw new VirtxError("pool_locks_failed", `${reason}, so it takes no new disks; ${remedy}`);
+  }
+
+  #poolOf(path: string): string {
+    return [...this.mounted().keys()].sort().findLast((at) => isBelow(path, at)) ?? SHARED_ROOT;
   }
 
   /** @throws VirtxError storage: the file system at a mount point is not the recorded one */

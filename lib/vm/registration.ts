@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../diagnostics/defect.ts";
+import { logFailure, unlessDefect } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { leftBehind, tpmOf } from "../domain_xml/copies/left_behind.ts";
 import { lockedScreensWarning } from "../domain_xml/secrets.ts";
@@ -21,6 +21,8 @@ import type { Migrations } from "./migration/migrations.ts";
 import type { VmWork } from "./changes/work.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
 import type { LunGuests } from "./ownership/lun_guests.ts";
+import { whyLocksMiss } from "./leases/lease_plan.ts";
+import { isGuarded } from "../domain_xml/devices/leases.ts";
 import { disksOf } from "./ownership/registered_disks.ts";
 import type { RemoteVms } from "./ownership/remote_vms.ts";
 import type { VmHolders } from "./ownership/vm_holders.ts";
@@ -29,7 +31,7 @@ import type { VmHolders } from "./ownership/vm_holders.ts";
 export interface RegistrationOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "arriving" | "tpm">;
+  readonly storage: Pick<Storage, "arriving" | "pools" | "tpm">;
   readonly registry: Registry;
   readonly vmRecords: VmRecords;
   readonly vms: LocalVms;
@@ -73,6 +75,7 @@ export class Registration {
           await this.#o.storage.tpm.fetch(tpmOf(uuid, xml), "arriving");
         }
         await this.#acceptCopies(uuid, xml, control);
+        if (wasElsewhere && !isGuarded(xml)) await this.#warnOfMissedLocks(xml, control);
         await registry.write(uuid, xml);
         for (const clash of isFailover ? [] : await this.#clashes(uuid, xml)) control?.warn(clash);
         log.info("registry refreshed from libvirt", { vm: uuid });
@@ -199,6 +202,16 @@ export class Registration {
     } catch (error) {
       const message = "cannot move a VM's file out of another host's registry";
       logFailure(this.#o.log, "warn", message, error, { vm, from: host });
+    }
+  }
+
+  /** Without a lease, only file locks would stop a second guest. A refusal would strand the VM's disks. */
+  async #warnOfMissedLocks(xml: string, control: OperationControl | undefined): Promise<void> {
+    const reason = await whyLocksMiss(xml, this.#o.storage.pools).catch(
+      unlessDefect(this.#o.log, "cannot read the failed checks of pools"),
+    );
+    if (reason !== undefined) {
+      control?.warn(`${reason}; before you start the VM, make sure that its old host is off`);
     }
   }
 

@@ -23,10 +23,11 @@ export const PoolAdditionSchema = z.strictObject({
 
 /** What one host asks of another. */
 export const PoolStepSchema = z.object({
-  step: z.enum(["write", "compare", "end", "add", "forget"]).openapi({
+  step: z.enum(["write", "compare", "end", "add", "forget", "identify", "reload"]).openapi({
     description:
       "write: write a file, read it back, and lock it. compare: read the files of other hosts, and try their " +
-      "locks. end: unlock and remove the file. add: record the pool. forget: remove its records",
+      "locks. end: unlock and remove the file. add: record the pool. forget: remove its records. " +
+      "identify: give its file system an ID. reload: read its failed checks again",
   }),
   path: z.string().refine((path) => path === SHARED_ROOT || isPoolPath(path), POOL_PATH_RULE),
   check: Uuid.openapi({ description: "The id of the check, the same in all its steps" }),
@@ -36,7 +37,14 @@ export type PoolStep = z.output<typeof PoolStepSchema>;
 /** What a host has found in a step. Each step fills its own fields. */
 export const PoolFindingsSchema = z.object({
   problems: z.array(z.string()).max(100).default([]),
+  conclusive: z.boolean().optional().openapi({
+    description: "Whether the problems are faults of the pool, rather than a timeout or a busy host",
+  }),
   warnings: z.array(PoolWarningSchema).max(100).default([]),
+  filesystem: z.object({ id: Uuid.optional(), source: text("Its type, and what is mounted") }).optional()
+    .openapi({ description: "What the host has mounted there" }),
+  shared: z.boolean().optional().openapi({ description: "Whether that is of a type for several hosts" }),
+  expired: z.boolean().optional().openapi({ description: "Whether it had given up its lock before the end" }),
   client: text("See PoolOnHost").optional(),
   token: Uuid.optional().openapi({ description: "Names the file that it has written and locked" }),
   latency: int64("How long the write took, milliseconds").optional(),

@@ -11,7 +11,7 @@ const health = z.enum(POOL_HEALTH);
 export const PoolWarningSchema = z.object({
   code: text(
     "full; slow; degraded; long_lease: the NFS server keeps the locks of a lost host for more than 20 s; same_client: it " +
-      "may take two hosts for one. Later versions may have more",
+      "may take two hosts for one; not_recorded: the result of a check could not be stored. Later versions may have more",
   ),
   message: text("What is wrong, and what to do"),
 }).openapi("PoolWarning");
@@ -28,6 +28,21 @@ const PoolOnHostSchema = z.object({
   ts: timestamp("When that was"),
 }).openapi("PoolOnHost", { description: "A pool as one host sees it" });
 export type PoolOnHostJson = z.output<typeof PoolOnHostSchema>;
+
+const FailedCheckSchema = z.object({
+  ts: timestamp("When it last failed"),
+  refuses_disks: z.boolean().openapi({
+    description: "Whether its file locks miss a host. It then takes no new disks until a check passes",
+  }),
+  hosts: z.array(z.object({
+    host: Uuid,
+    name: text("Its name at the time"),
+    problems: z.array(z.string()),
+  })).openapi({ description: "The hosts on which it has failed, by name" }),
+}).openapi("FailedPoolCheck", {
+  description:
+    "What checks have proved against a file pool. Missing once one has passed, or if none has failed",
+});
 
 const PoolSchema = z.object({
   uuid: Uuid.openapi({ description: "Its id, which follows from the path" }),
@@ -65,6 +80,7 @@ const PoolSchema = z.object({
     size: int64("MiB"),
     vm: Uuid.optional().openapi({ description: "Missing if no VM of the hosts that have answered has it" }),
   })).optional().openapi({ description: "Of an LVM or network pool, by name. Missing if unknown" }),
+  failed_check: FailedCheckSchema.optional(),
   hosts: z.array(PoolOnHostSchema),
   vms: z.array(Uuid).openapi({ description: "The VMs with disks there" }),
 }).openapi("Pool", { description: "A file system with the disks of VMs" });

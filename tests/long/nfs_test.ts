@@ -15,7 +15,7 @@ const FAST = "/vms/ds/fast";
 
 /** The verdicts of `virtx storage check`, as texts. */
 async function check(path: string, clients: readonly NfsClient[]): Promise<string[]> {
-  const verdicts = await checkPool(path, {
+  const { verdicts } = await checkPool(path, {
     names: new Map(clients.map(({ name }) => [name, name])),
     ask: async (hosts, step) => {
       const asked = clients.filter(({ name }) => hosts.includes(name));

@@ -84,7 +84,10 @@ export const ALL_PARTS = {
   luns: {} as LunUseCases,
   volumePools: {} as VolumePoolUseCases,
   networkPools: { paths: [] as readonly string[] } as NetworkPoolUseCases,
-  poolProbe: () => Promise.reject(new Error("no pool is checked")),
+  poolChecks: {
+    probe: () => Promise.reject(new Error("no pool is checked")),
+    failedChecks: { read: () => Promise.resolve([]), replace: () => Promise.resolve() },
+  },
   poolFiles: {
     list: () => Promise.reject(new Error("no pool is listed")),
     trash: () => Promise.reject(new Error("no orphan is deleted")),

@@ -2,7 +2,7 @@
 import type { PoolItem, PoolOnHost } from "../../client/storage.ts";
 import { type VmItem, vmNames } from "../../client/vms.ts";
 import type { PoolListPausedItem, PoolVolume, PoolWarning } from "../../model/api.gen.ts";
-import { type DetailSection, INDENT, renderDetails } from "../output/details.ts";
+import { type DetailLine, type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
 import { healthText, healthWord, sizeText, wipeText } from "./pool_words.ts";
@@ -41,6 +41,7 @@ export async function poolText(
           pool.health === "ok" && !isLun ? healthText(pool, hostName) : healthWord(pool.health),
           poolStyle(pool),
         ],
+        ...failedCheckLines(pool, now),
         ["Kind", pool.kind === pool.type ? pool.kind : `${pool.kind} (${pool.type})`],
         [isLun ? "World-wide name" : "Source", pool.source],
         ["Capacity", sizeText(pool.capacity)],
@@ -110,6 +111,18 @@ export async function poolText(
     });
   }
   return renderDetails(parts, printer.terminal.colours);
+}
+
+function failedCheckLines(
+  { name: path, failed_check: failed }: PoolItem,
+  now: number,
+): readonly DetailLine[] {
+  if (failed === undefined) return [];
+  const effect = failed.refuses_disks ? "no new disks until a check passes" : "fix the cause";
+  return [
+    ["Check", `failed ${age(failed.ts, now)} ago; ${effect}: virtx storage check ${path}`, "red"],
+    ...failed.hosts.map(({ name, problems }): DetailLine => ["Failed on", `${name}: ${problems.join(". ")}`]),
+  ];
 }
 
 /** Whether a warning is about the server, and so the same on all hosts. */

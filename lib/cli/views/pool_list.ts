@@ -6,7 +6,7 @@ import type { DetailLine } from "../output/details.ts";
 import { age, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { healthText, isAlarming, sizeText } from "./pool_words.ts";
+import { healthText, isAlarming, sizeText, statusText } from "./pool_words.ts";
 
 /** Names the hosts of which it is not known what they see, on standard error. */
 export function printMissing({ err }: Context, missing: PoolList["missing"]): void {
@@ -25,7 +25,13 @@ export function poolListView(
     name: ({ name }) => name,
     columns: [
       { heading: "PATH", text: ({ name }) => name, minWidth: 8 },
-      { heading: "HEALTH", text: (pool) => healthText(pool, hostName), style: poolStyle, minWidth: 12 },
+      {
+        heading: "HEALTH",
+        text: (pool) => healthText(pool, hostName),
+        terminalText: (pool) => statusText(pool, hostName),
+        style: poolStyle,
+        minWidth: 12,
+      },
       { heading: "KIND", text: ({ kind, type }) => type === "iscsi" ? type : kind, spare: 3 },
       { heading: "CAPACITY", text: ({ capacity }) => sizeText(capacity), right: true, spare: 2 },
       { heading: "FREE", text: ({ free }) => sizeText(free), right: true },
@@ -53,6 +59,7 @@ export function poolListView(
       assigned: pool.assigned === undefined ? null : hostName(pool.assigned),
       fence: pool.fence ?? false,
       wipe: pool.wipe?.state ?? null,
+      failed_check: failedCheckRecord(pool),
       hosts: hostsByName(pool, hostName).map(({ host, ts, ...look }) => ({
         name: hostName(host),
         uuid: host,
@@ -71,17 +78,35 @@ export function poolLine(pool: PoolItem, hostName: (uuid: string) => string): De
   const style = poolStyle(pool);
   return [
     "Pool",
-    `${pool.name}: ${room}${healthText(pool, hostName)}`,
+    `${pool.name}: ${room}${statusText(pool, hostName)}`,
     style === "green" ? undefined : style,
   ];
 }
 
 /** The same for programs. */
 export function poolRecord(
-  { name, kind, health, capacity, free, hosts }: PoolItem,
+  pool: PoolItem,
 ): Readonly<Record<string, unknown>> {
+  const { name, kind, health, capacity, free, hosts } = pool;
   const warnings = [...new Set(hosts.flatMap(({ warnings }) => warnings.map(({ code }) => code)))];
-  return { path: name, kind, health, capacity: capacity ?? null, free: free ?? null, warnings };
+  return {
+    path: name,
+    kind,
+    health,
+    capacity: capacity ?? null,
+    free: free ?? null,
+    warnings,
+    failed_check: failedCheckRecord(pool),
+  };
+}
+
+function failedCheckRecord({ failed_check: failed }: PoolItem): Readonly<Record<string, unknown>> | null {
+  if (failed === undefined) return null;
+  return {
+    checked: instantOrNull(failed.ts),
+    refuses_disks: failed.refuses_disks,
+    hosts: failed.hosts.map(({ host, name, problems }) => ({ name, uuid: host, problems })),
+  };
 }
 
 /** What each host sees of a pool, by the hosts' names. */
@@ -96,9 +121,9 @@ export function guardText({ guard, assigned, fence }: PoolItem, hostName: (uuid:
 }
 
 export function poolStyle(
-  { health, hosts = [] }: Pick<PoolItem, "health"> & Partial<PoolItem>,
+  { health, hosts = [], failed_check: failed }: Pick<PoolItem, "health"> & Partial<PoolItem>,
 ): Style | undefined {
-  if (isAlarming({ hosts })) return "red";
+  if (failed || isAlarming({ hosts })) return "red";
   if (health === "not_allowed") return undefined;
   return health === "ok" ? "green" : "red";
 }

@@ -30,6 +30,14 @@ export function healthText({ health, hosts, wipe }: PoolItem, hostName: (uuid: s
   return hosts.some(({ flaws }) => flaws.length > 0) ? "ok, but badly mounted" : "ok";
 }
 
+/** The health for people, in which a failed check replaces "ok". Programs read {@link healthText}. */
+export function statusText(pool: PoolItem, hostName: (uuid: string) => string): string {
+  const health = healthText(pool, hostName);
+  if (pool.failed_check === undefined) return health;
+  const failed = pool.failed_check.refuses_disks ? "check failed: no new disks" : "check failed";
+  return health === "ok" ? failed : `${health}; ${failed}`;
+}
+
 /** Whether a host warns of something that harms VMs. */
 export function isAlarming({ hosts }: Pick<PoolItem, "hosts">): boolean {
   return hosts.some(({ warnings }) => warnings.some(({ code }) => ALARMS.has(code)));

@@ -69,6 +69,19 @@ export function isFull({ capacity, free }: Pick<PoolFigures, "capacity" | "free"
   return free < Math.min(1_024, 0.02 * capacity);
 }
 
+/** What a check has proved to be wrong with a pool on one host. */
+export interface HostFailure {
+  readonly host: string;
+  readonly name: string;
+  /** When it was checked, in UTC milliseconds. */
+  readonly ts: number;
+  readonly problems: readonly string[];
+  /** Hosts that it was compared with. A check without them cannot disprove the failure. */
+  readonly peers: readonly string[];
+  /** Whether it has missed a lock that another host held. */
+  readonly missesLocks: boolean;
+}
+
 /** A pool of files as a host sees it. */
 export interface PoolView {
   /** Where it is mounted: "/vms", or a directory below /vms/ds. */
@@ -94,6 +107,8 @@ export interface PoolView {
   readonly warnings?: readonly PoolWarning[];
   /** What tells this host from other clients of an NFSv4 server. Undefined for other pools. */
   readonly client?: string | undefined;
+  /** What checks have proved against it. */
+  readonly failures?: readonly HostFailure[];
 }
 
 /** The rule of {@link isPoolPath}, for messages. */

@@ -2,7 +2,7 @@
 /** What the list of pools and the page of one pool both show. */
 import type { JSX } from "preact";
 import { amount } from "../../cli/output/human.ts";
-import { healthText, isAlarming, sizeText } from "../../cli/views/pool_words.ts";
+import { isAlarming, sizeText, statusText } from "../../cli/views/pool_words.ts";
 import type { PoolItem } from "../../client/storage.ts";
 import { cluster } from "../live/store.ts";
 import { Meter } from "../parts/basics.tsx";
@@ -18,10 +18,10 @@ export const POOL_KIND_WORDS: Readonly<Record<PoolItem["kind"], string>> = {
 };
 
 export function PoolHealth({ pool }: { readonly pool: PoolItem }): JSX.Element {
-  const text = healthText(pool, (uuid) => cluster.hostName(uuid));
+  const text = statusText(pool, (uuid) => cluster.hostName(uuid));
   const tone = pool.health === "not_allowed"
     ? "off"
-    : pool.health !== "ok" || isAlarming(pool)
+    : pool.health !== "ok" || pool.failed_check || isAlarming(pool)
     ? "bad"
     : "warn";
   return text === "ok" ? <Badge tone="good" text="Healthy" /> : <Badge tone={tone} text={text} />;

@@ -2,6 +2,7 @@
 import { amount } from "../../cli/output/human.ts";
 import { useJson } from "../live/answers.ts";
 import { cluster } from "../live/store.ts";
+import type { Pool } from "../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 
 export type Choices = readonly (readonly [value: string, text: string])[];
@@ -13,7 +14,13 @@ export function usePoolChoices(host: string | undefined, use: "backup" | "copy" 
   const mustBeShared = use === "backup" && cluster.hosts.size > 1 &&
     cluster.link.user?.scope?.limits?.disk !== undefined;
   const files = items.filter(({ kind, path }) => !mustBeShared || kind !== "local" || path === SHARED_ROOT);
-  return [...files, ...use === "backup" ? [] : [...network, ...lvm]].map((
-    { path, free },
-  ) => [path, free === undefined ? path : `${path} (${amount(free)} free)`]);
+  // Forms fall back to /vms, so it stays in the list and says why it will be refused.
+  const isRefused = ({ failed_check: failed }: Pool): boolean =>
+    use !== "backup" && failed?.refuses_disks === true;
+  const offered = files.filter((pool) => !isRefused(pool) || pool.path === SHARED_ROOT);
+  return [...offered, ...use === "backup" ? [] : [...network, ...lvm]].map((pool) => {
+    const { path, free } = pool;
+    if (isRefused(pool)) return [path, `${path} (check failed)`];
+    return [path, free === undefined ? path : `${path} (${amount(free)} free)`];
+  });
 }

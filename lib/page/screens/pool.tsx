@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { forecastText } from "../../cli/views/forecast.ts";
 import { hostsToAsk, isPerHost } from "../../client/pool_files.ts";
 import { type PoolItem, poolList } from "../../client/storage.ts";
+import type { FailedPoolCheck } from "../../model/api.gen.ts";
 import { useJson } from "../live/answers.ts";
 import { useListed } from "../live/calls.ts";
 import { cluster } from "../live/store.ts";
@@ -37,6 +38,16 @@ export function PoolScreen({ uuid }: { readonly uuid: string }): JSX.Element {
   );
 }
 
+function FailedCheck({ failed }: { readonly failed: FailedPoolCheck }): JSX.Element {
+  return (
+    <Note tone="bad">
+      This pool has failed its check.
+      {failed.refuses_disks && " It takes no new disks until a check passes. Its VMs keep running."}
+      {failed.hosts.map(({ name, problems }) => ` On ${name}: ${problems.join("; ")}.`)}
+    </Note>
+  );
+}
+
 function Details({ pool }: { readonly pool: PoolItem }): JSX.Element {
   const { uuid, kind, source } = pool;
   const hosts = hostsToAsk(pool);
@@ -48,6 +59,7 @@ function Details({ pool }: { readonly pool: PoolItem }): JSX.Element {
   const history = useJson("GET /storage/{uuid}/history", { uuid, query: { range: "hour", host } }).value;
   return (
     <>
+      {pool.failed_check && <FailedCheck failed={pool.failed_check} />}
       <Card title="Details">
         <Facts
           facts={{

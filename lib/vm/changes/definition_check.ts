@@ -36,8 +36,11 @@ import type { RemoteVms } from "../ownership/remote_vms.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import { ceilSize, floorSize } from "../../model/sizes.ts";
+import { onStorage } from "../../posix/storage_error.ts";
 import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_change.ts";
 import { keepObstacles } from "./kept_disks.ts";
+
+const UNLOCKED_WARNING = "the file locks of its pool miss a host; move the disk with virtx vm move-disk";
 
 /** Dependencies of {@link DefinitionChecker}. */
 export interface DefinitionCheckerOptions {
@@ -132,9 +135,14 @@ export class DefinitionChecker {
         .filter(({ field }) => !flawed.has(field)),
       isRestored,
     );
+    const unlocked = await this.#unlocked(
+      gainedDisks(def, old, plan).filter(({ isMade, field }) => !isMade && !flawed.has(field)),
+    );
+    // The disks of a deleted VM are in the pool already. Only once it is back can they be moved off it.
+    const refused = isRestored ? aliased : [...aliased, ...unlocked];
     const here = new Set(taken.map(({ field }) => field));
     // A wipe comes before the second check, and a refusal should name the VM that has the disk.
-    const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + aliased.length === 0;
+    const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + refused.length === 0;
     const { remoteVms } = this.#o;
     const [used, namesakes, reserved] = await Promise.all([
       this.taken(vm, def, old, plan, mayBeBases, { isPreliminary }),
@@ -153,7 +161,7 @@ export class DefinitionChecker {
         ...namesakes,
         ...others,
         // If another VM has the disk, that obstacle explains more than these.
-        ...[...obstacles, ...aliased].filter(({ field }) => !known.has(field)),
+        ...[...obstacles, ...refused].filter(({ field }) => !known.has(field)),
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
@@ -165,6 +173,7 @@ export class DefinitionChecker {
       misnamed,
       warnings: [
         ...misnamed,
+        ...isRestored ? unlocked.map(({ field }) => ({ field, message: UNLOCKED_WARNING })) : [],
         ...this.#capacity(def, guestMiB),
         ...networks,
         ...isRestored || arrivesFrom ? [] : guestWarnings(def, old),
@@ -296,6 +305,20 @@ export class DefinitionChecker {
         if (!(error instanceof VirtxError) || !["invalid", "storage", "conflict"].includes(error.kind)) {
           throw error;
         }
+        obstacles.push({ code: error.code, field, message: error.message });
+      }
+    }
+    return obstacles;
+  }
+
+  /** Those of the existing files that are in a pool whose locks miss a host. The driver refuses new ones. */
+  async #unlocked(disks: readonly GainedDisk[]): Promise<readonly DefinitionObstacle[]> {
+    const obstacles: DefinitionObstacle[] = [];
+    for (const { field, path } of disks.filter(({ path }) => diskRef(path).inFilePool)) {
+      try {
+        await onStorage(`Cannot use disk "${path}"`, () => this.#o.storage.pools.requireSharedLocks(path));
+      } catch (error) {
+        if (!(error instanceof VirtxError) || error.code !== "pool_locks_failed") throw error;
         obstacles.push({ code: error.code, field, message: error.message });
       }
     }

@@ -16,7 +16,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import { endUnusedLeases } from "./ended_leases.ts";
-import { declinesLeases, planLeases, whyLocksFail } from "./lease_plan.ts";
+import { declinesLeases, planLeases, whyLocksFail, whyLocksMiss } from "./lease_plan.ts";
 import type { HaRecords } from "../../registry/ha_records.ts";
 
 /** What libvirt says if sanlock refuses a lease, and if the host is not in the lockspace. */
@@ -31,7 +31,7 @@ export interface GuestLeasesOptions {
     Hypervisor,
     "definitionWithSecrets" | "replaceDefinition" | "kept" | "qemuPid" | "destroy"
   >;
-  readonly storage: Pick<Storage, "leases" | "paths">;
+  readonly storage: Pick<Storage, "leases" | "paths" | "pools">;
   readonly vms: Pick<LocalVms, "what" | "refresh">;
   readonly haRecords?: Pick<HaRecords, "isProtected"> | undefined;
   /** See VmWork. */
@@ -189,7 +189,7 @@ export class GuestLeases {
     if (!declinesLeases(uuid, xml)) return false;
     const reason = await haRecords?.isProtected(uuid)
       ? "it has high availability"
-      : whyLocksFail(xml, storage.paths);
+      : whyLocksFail(xml, storage.paths) ?? await whyLocksMiss(xml, storage.pools);
     if (reason === undefined) return true;
     control?.warn(`it gets a lease despite --lease no: ${reason}`);
     log.warn("a VM cannot do without its lease", { vm: uuid, reason });

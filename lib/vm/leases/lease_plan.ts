@@ -7,6 +7,7 @@ import { GUEST_LEASES_MAX, LEASE_FIELD } from "../../model/lease.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { allDisks } from "../../model/vm.ts";
 import type { HostPaths } from "../../storage/host_paths.ts";
+import type { Pools } from "../../storage/pools.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import { usedDisks } from "../../domain_xml/writable_disks.ts";
 
@@ -68,6 +69,18 @@ export function planLeases(
 export function declinesLeases(uuid: string, xml: string): boolean {
   return xml.includes(LEASE_FIELD) &&
     showDomain(uuid, xml).def.custom.some(({ name, value }) => name === LEASE_FIELD && value === "no");
+}
+
+/** Why the locks on a VM's files miss other hosts. Undefined unless the check of a pool has proved that. */
+export async function whyLocksMiss(
+  xml: string,
+  pools: Pick<Pools, "missedLocks">,
+): Promise<string | undefined> {
+  for (const path of (disksOf(xml) ?? []).filter((path) => diskRef(path).inFilePool)) {
+    const reason = await pools.missedLocks(path);
+    if (reason !== undefined) return reason;
+  }
+  return undefined;
 }
 
 /** Why QEMU's file locks alone would not keep a VM from running twice. Undefined if they would. */

@@ -176,6 +176,9 @@ async function inspect(
   const { path } = item;
   for (const part of diskRef(path).inFilePool ? item.parts : []) {
     if (await storage.paths.isLocked(part)) return doubt(item, "a program has locked it");
+    if (!isNamed && await storage.pools.missedLocks(part)) {
+      return doubt(item, "a program on another host may have it open: the pool's locks miss a host");
+    }
   }
   if (inNetworkPool(path)) item.id = (await storage.disks.mark(path))?.inode;
   const last = await lastOwners.find(path, monitor.uuid);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { HostState } from "../../../lib/model/enums.ts";
+import { VirtxError } from "../../../lib/model/error.ts";
 import { poolId } from "../../../lib/model/storage/pool.ts";
 import { PosixError } from "../../../lib/posix/errno.ts";
 import { Libc } from "../../../lib/posix/libc.ts";
@@ -27,6 +28,8 @@ class Host implements Disposable {
   options: string | undefined = "rw,vers=4.2,hard";
   vms: readonly string[] = [];
   readonly files: LocalFiles;
+  readonly pools: Pools;
+  readonly health = new Health();
   readonly watch: PoolWatch;
   readonly probe: PoolProbe;
 
@@ -41,8 +44,8 @@ class Host implements Disposable {
     };
     this.files = new LocalFiles(libc);
     const tree = new Tree(root, this.files);
-    const pools = new Pools({ libc: kernel, tree });
-    const others = { fault: () => undefined, clock: Date.now, health: new Health(), log: silentLogger };
+    const pools = this.pools = new Pools({ libc: kernel, tree });
+    const others = { fault: () => undefined, clock: Date.now, health: this.health, log: silentLogger };
     this.watch = new PoolWatch({ libc: kernel, tree, pools, ...others });
     this.probe = new PoolProbe({ tree, watch: this.watch, pools, ...times });
   }
@@ -75,7 +78,13 @@ async function scene(...storages: readonly string[]) {
         volumeUsers: () => new Map(),
         paused: () => new Map(),
       },
-      ...(storages[at] !== "old" && { poolProbe: (step) => host(at).probe.step(step) }),
+      ...(storages[at] !== "old" &&
+        {
+          poolChecks: {
+            probe: (step) => host(at).probe.step(step),
+            failedChecks: host(at).pools.failedChecks,
+          },
+        }),
     })),
   );
   const { call } = cluster.host(0);
@@ -90,6 +99,18 @@ async function scene(...storages: readonly string[]) {
       (names) => names.sort(),
       () => [],
     );
+  /** What the list says of the pool's checks. */
+  const failedCheck = async (path = FAST) => {
+    const { items }: PoolListJson = await (await call("GET", "/storage")).json();
+    return items.find((pool) => pool.path === path)?.failed_check;
+  };
+  /** Keeps the locks of a host on its own machine, until the result is disposed. */
+  const localLocks = (at: number) => {
+    const { files } = host(at);
+    const { isLocked } = files;
+    files.isLocked = () => Promise.resolve(false);
+    return { [Symbol.dispose]: () => void (files.isLocked = isLocked) };
+  };
   const moved = held.move();
   return {
     libc,
@@ -98,6 +119,8 @@ async function scene(...storages: readonly string[]) {
     host,
     call,
     verdicts,
+    failedCheck,
+    localLocks,
     namesIn,
     [Symbol.asyncDispose]: () => moved.disposeAsync(),
   };
@@ -242,4 +265,115 @@ Deno.test("only plain directories below /vms/ds can be added", async () => {
   }
   assert.equal((await s.call("POST", "/storage", { path: "/vms/ds/plain" })).status, 422);
   assert.deepEqual(await s.namesIn("one/ds"), ["fast"]);
+});
+
+const DISK = `${FAST}/web/disk0.qcow2`;
+const REFUSED = {
+  code: "pool_locks_failed",
+  message: /do not reach virt2.*virtx storage check \/vms\/ds\/fast$/,
+};
+
+Deno.test("missed locks are remembered by all hosts until the hosts that had a part pass a check", async () => {
+  await using s = await scene("one", "one", "one");
+  {
+    using _ = s.localLocks(1);
+    assert.equal((await s.call("POST", "/storage?dry_run=true", { path: FAST })).status, 422);
+    assert.equal(await s.failedCheck(), undefined);
+    assert.equal((await s.call("POST", "/storage", { path: FAST })).status, 422);
+  }
+  const failed = await s.failedCheck();
+  assert.deepEqual([failed?.refuses_disks, failed?.hosts.map(({ name }) => name)], [true, ["virt2"]]);
+  for (const at of [0, 1, 2]) {
+    await assert.rejects(s.host(at).pools.requireSharedLocks(DISK), REFUSED);
+    const problems = s.host(at).health.conditions.map((
+      { code, subject, severity },
+    ) => [code, subject, severity]);
+    assert.deepEqual(problems, [["pool_check_failed", `pool:${FAST}`, "critical"]]);
+  }
+  await s.host(0).pools.requireSharedLocks("/vms/ds/faster/disk0.qcow2");
+
+  for (const down of [1, 2]) {
+    s.cluster.turn(down, HostState.failed);
+    await s.verdicts();
+    assert.deepEqual(await s.failedCheck(), failed);
+    s.cluster.turn(down, HostState.active);
+  }
+  s.host(1).options = undefined;
+  await s.verdicts();
+  await assert.rejects(s.host(0).pools.requireSharedLocks(DISK), REFUSED);
+
+  s.host(1).options = "rw,vers=4.2,hard";
+  assert.deepEqual(await s.verdicts(), ["ok", "ok", "ok"]);
+  assert.equal(await s.failedCheck(), undefined);
+  assert.deepEqual(s.host(2).health.conditions, []);
+  await s.host(2).pools.requireSharedLocks(DISK);
+  assert.deepEqual(await s.namesIn("one/.virtxd/failed-checks"), []);
+});
+
+Deno.test("a failure stays with its file system, and does not pass to another one at the same path", async () => {
+  await using s = await scene("one", "one");
+  {
+    using _ = s.localLocks(1);
+    await s.verdicts();
+  }
+  const [pool, aside] = [s.directory.at("one/ds/fast"), s.directory.at("aside")];
+  await Deno.rename(pool, aside);
+  await Deno.mkdir(pool);
+  await s.host(0).pools.requireSharedLocks(DISK);
+  assert.deepEqual(await s.verdicts(), ["ok", "ok"]);
+  await Deno.remove(pool, { recursive: true });
+  await Deno.rename(aside, pool);
+  await assert.rejects(s.host(0).pools.requireSharedLocks(DISK), REFUSED);
+});
+
+Deno.test("a host that times out, or loses its lock to a restart, proves no failure", async () => {
+  await using s = await scene("one", "one");
+  const { files, probe } = s.host(1);
+  const { write } = files;
+  files.write = () => Promise.reject(new VirtxError("storage_unavailable", "it does not answer"));
+  assert.match((await s.verdicts())[1] ?? "", /^failed: it does not answer/);
+  assert.equal(await s.failedCheck(), undefined);
+
+  files.write = write;
+  const step = probe.step.bind(probe);
+  probe.step = async (request) => {
+    if (request.step === "end") await step(request); // it no longer knows the check, as after a restart
+    return await step(request);
+  };
+  using _ = s.localLocks(0);
+  assert.match((await s.verdicts())[0] ?? "", /^failed: it does not see the locks of virt2/);
+  assert.equal(await s.failedCheck(), undefined);
+  await s.host(0).pools.requireSharedLocks(DISK);
+});
+
+Deno.test("other failures are a problem that refuses no disk, and /vms remembers its own", async () => {
+  await using s = await scene("one", "one");
+  s.host(1).options = "rw,vers=4.2,soft";
+  await s.verdicts();
+  const failed = await s.failedCheck();
+  assert.equal(failed?.refuses_disks, false);
+  assert.match(failed.hosts[0]?.problems[0] ?? "", /option soft/);
+  assert.deepEqual(s.host(0).health.conditions.map(({ severity }) => severity), ["warning"]);
+  await s.host(0).pools.requireSharedLocks(DISK);
+
+  using _ = s.localLocks(1);
+  await s.verdicts(`/storage/${poolId("/vms")}/check`);
+  await assert.rejects(s.host(0).pools.requireSharedLocks("/vms/ds/a.qcow2"), { code: "pool_locks_failed" });
+  await s.host(0).pools.requireSharedLocks(DISK);
+});
+
+Deno.test("a check that passes does not erase a failure that was found after it began", async () => {
+  await using s = await scene("one", "one");
+  const { probe } = s.host(1);
+  const step = probe.step.bind(probe);
+  probe.step = async (request) => {
+    if (request.step === "end") {
+      probe.step = step;
+      using _ = s.localLocks(1);
+      await s.verdicts();
+    }
+    return await step(request);
+  };
+  assert.deepEqual(await s.verdicts(), ["ok", "ok"]);
+  await assert.rejects(s.host(0).pools.requireSharedLocks(DISK), REFUSED);
 });

@@ -58,6 +58,7 @@ class Host implements Disposable {
       pools: Object.assign(new Pools({ libc, tree }), {
         intruderAt: () => Promise.resolve(this.intruder),
         recorded: () => Promise.resolve([]),
+        failures: () => Promise.resolve([]),
       }),
       fault: () => this.fault,
       clock: () => 7,

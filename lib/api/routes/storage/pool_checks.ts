@@ -7,6 +7,7 @@ import { SHARED_ROOT } from "../../../model/paths.ts";
 import { poolId } from "../../../model/storage/pool.ts";
 import { VOLUME_POOLS } from "../../../registry/volume_pool_record.ts";
 import { listed } from "../../../std/listed.ts";
+import type { FailedChecks } from "../../../storage/failed_checks.ts";
 import type { CheckedHosts, StepAnswers } from "../../../storage/pool_check.ts";
 import {
   type HostVerdict,
@@ -45,6 +46,7 @@ const ForgetQuery = z.strictObject({
 export interface PoolChecking extends PoolLookup {
   /** Carries out a step on this host. */
   readonly probe: (step: PoolStep) => Promise<PoolFindings>;
+  readonly failedChecks: Pick<FailedChecks, "read" | "replace">;
 }
 
 /** Operations that add, check and forget pools of files. */
@@ -64,7 +66,7 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     target: ({ body }) => body.path,
     answers: { 200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema } },
     failures: ["conflict", "storage"],
-    dryRun: ({ body: { path } }) => requireSound(o, path),
+    dryRun: ({ body: { path } }) => requireSound(o, path, { isDryRun: true }),
   }, async ({ body: { path } }) => respondJson(200, { uuid: poolId(path), path, hosts: await add(o, path) }));
 
   endpoints.add({
@@ -76,7 +78,8 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     summary: "Check a file pool on every host",
     description:
       "Each host writes a small file, reads it back and locks it. Then it has to find the files and the locks " +
-      "of the others. The files are removed afterwards.",
+      "of the others. The files are removed afterwards. A failure is kept as the pool's failed_check, and as " +
+      "a problem, until a check passes. A host that is down or times out changes neither.",
     answers: { 200: { description: "The verdict of each host, even if it is bad", schema: PoolCheckSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
@@ -119,14 +122,22 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
   }, async ({ body }) => respondJson(200, await o.probe(body)));
 }
 
-async function check(o: PoolChecking, path: string): Promise<HostVerdict[]> {
-  const { checkPool } = await import("../../../storage/pool_check.ts");
-  return await checkPool(path, hostsOf(o));
+async function check(
+  o: PoolChecking,
+  path: string,
+  { isDryRun }: Mode = {},
+): Promise<readonly HostVerdict[]> {
+  if (isDryRun) {
+    const { checkPool } = await import("../../../storage/pool_check.ts");
+    return (await checkPool(path, hostsOf(o))).verdicts;
+  }
+  const { checkAndRemember } = await import("../../../storage/check_memory.ts");
+  return await checkAndRemember(path, hostsOf(o), o.failedChecks);
 }
 
 /** Checks a pool that is to be added. @throws VirtxError conflict: that has failed on a host */
-async function requireSound(o: PoolChecking, path: string): Promise<HostVerdict[]> {
-  const verdicts = await check(o, path);
+async function requireSound(o: PoolChecking, path: string, mode?: Mode): Promise<readonly HostVerdict[]> {
+  const verdicts = await check(o, path, mode);
   const failed = verdicts.filter(({ verdict }) => verdict === "failed");
   if (failed.length === 0) return verdicts;
   const issues = failed.flatMap(({ name, problems }) =>
@@ -136,7 +147,7 @@ async function requireSound(o: PoolChecking, path: string): Promise<HostVerdict[
   throw new VirtxError("conflict", `Cannot add pool ${path}: its check has failed on ${names}`, { issues });
 }
 
-async function add(o: PoolChecking, path: string): Promise<HostVerdict[]> {
+async function add(o: PoolChecking, path: string): Promise<readonly HostVerdict[]> {
   const verdicts = await requireSound(o, path);
   // The check has shown that all hosts have the same storage, so one can record it for all.
   const [problem] = (await o.probe({ step: "add", path, check: crypto.randomUUID() })).problems;

@@ -5,6 +5,7 @@ import { isIscsi } from "../../../model/storage/iscsi.ts";
 import { networkAddress, poolUrl } from "../../../model/network_pool.ts";
 import { isBelow } from "../../../model/paths.ts";
 import {
+  type HostFailure,
   lunId,
   POOL_HEALTH,
   POOL_KINDS,
@@ -162,6 +163,7 @@ function toJson(
     health,
     ...look,
     ...(lease !== undefined && { lease }),
+    ...(pool.failures && { failed_check: failedCheckJson(pool.failures) }),
     hosts: [{
       host,
       health,
@@ -174,6 +176,22 @@ function toJson(
     }],
     vms: [...vms],
   };
+}
+
+function failedCheckJson(failures: readonly HostFailure[]): PoolJson["failed_check"] {
+  return {
+    ts: Math.max(...failures.map(({ ts }) => ts)),
+    refuses_disks: failures.some(({ missesLocks }) => missesLocks),
+    hosts: failures.map(({ host, name, problems }) => ({ host, name, problems: [...problems] })),
+  };
+}
+
+/** Leaves out the failures of hosts that the user may not see. */
+function withVisibleFailures(pool: PoolJson, principal: Asker["principal"]): PoolJson {
+  const failed = pool.failed_check;
+  if (failed === undefined) return pool;
+  const hosts = failed.hosts.filter(({ host }) => maySee(principal, host));
+  return { ...pool, failed_check: { ...failed, hosts } };
 }
 
 /** @param users see PoolUseCases.volumeUsers */
@@ -259,7 +277,7 @@ export async function collect(
   return {
     lvm,
     network: mergeVolumePools(lists, "network"),
-    items: mergePools(lists).map((pool) => withSameClients(pool, inventory)),
+    items: mergePools(lists).map((pool) => withVisibleFailures(withSameClients(pool, inventory), principal)),
     luns: mergeLuns([...lists.values()].flatMap(({ luns }) => luns))
       .filter(({ hosts, vms }) =>
         only !== undefined || hosts.length > 1 || vms.length > 0 || hosts.some(isAllowed)
@@ -290,7 +308,16 @@ function mergePools(
     const hosts = found.map(({ host, pool }) => ({ ...pool?.hosts[0] ?? lacking(path), host }));
     const [worst = best.health] = hosts.map(({ health }) => health).sort((a, b) => rank(b) - rank(a));
     const vms = [...new Set(seen.flatMap((pool) => pool.vms))].sort();
-    return [{ ...best, uuid: poolId(path), health: worst, hosts, vms }];
+    // The best host may be of an earlier version, which knows of no checks.
+    const [failed] = seen.flatMap((pool) => pool.failed_check ?? []).sort((a, b) => b.ts - a.ts);
+    return [{
+      ...best,
+      uuid: poolId(path),
+      health: worst,
+      ...failed && { failed_check: failed },
+      hosts,
+      vms,
+    }];
   });
 }
 

@@ -112,6 +112,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
     if (!isImportedCd(disk) && !isSnapshotFile(disk.path)) newImage(disk);
     await pools.requireMounted(disk.path);
     await pools.requireOnePlace(disk.path);
+    await pools.requireSharedLocks(disk.path);
     return await this.#creation.plan(disk.path, tag);
   }
 

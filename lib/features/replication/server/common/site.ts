@@ -53,6 +53,11 @@ export function filePools({ storage }: Pick<Site, "storage">): readonly string[]
   return [SHARED_ROOT, ...[...storage.pools.mounted().keys()].sort()];
 }
 
+/** Makes sure that a pool takes new disks. @throws VirtxError pool_locks_failed */
+export async function requireOpenPool({ storage }: Pick<Site, "storage">, pool: string): Promise<void> {
+  await storage.pools.requireSharedLocks(`${pool}/${OWN_DIRECTORY}`);
+}
+
 export function poolOf(site: Pick<Site, "storage">, path: string): string {
   return filePools(site).findLast((pool) => path.startsWith(`${pool}/`)) ?? SHARED_ROOT;
 }

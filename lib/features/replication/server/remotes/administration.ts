@@ -17,7 +17,7 @@ import { CONFIRMATION_MS } from "../../model/settings.ts";
 import type * as api from "../../schema/api.ts";
 import type { Remote } from "../../schema/objects.ts";
 import { Paired, type Pairing } from "../../schema/protocol.ts";
-import { filePools, type Site } from "../common/site.ts";
+import { filePools, requireOpenPool, type Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import { fenceSecret } from "./fences.ts";
 import { Link } from "./link.ts";
@@ -87,6 +87,7 @@ export class RemoteAdministration {
     const secret = randomBytes(32).toString("hex");
     const invitation = { digest: sha256(secret), expires: clock() + INVITATION_MS };
     const id = crypto.randomUUID();
+    await this.#requireOpenPool(settings);
     const planned = this.#withSettings(name, id, await remotes.of(name), settings);
     const reachable = address ?? this.#addressOf(planned.host, "--address");
     await remotes.change(
@@ -141,6 +142,7 @@ export class RemoteAdministration {
     const { remotes, credentials } = this.#site;
     const secrets = this.#secrets();
     const old = await remotes.of(name);
+    await this.#requireOpenPool(settings);
     const { host } = this.#withSettings(name, "", old, settings);
     const request = {
       ...this.#remotes.greeting,
@@ -176,6 +178,7 @@ export class RemoteAdministration {
     mode?: Mode,
   ): Promise<void> {
     const { id } = await this.#remotes.named(name);
+    await this.#requireOpenPool(settings);
     const all = select ? [...(await this.#site.remotes.all(() => undefined)).values()] : [];
     const others = all.filter((remote) => remote.name !== name);
     await this.#site.remotes.change(name, (now) =>
@@ -258,6 +261,11 @@ export class RemoteAdministration {
       throw new VirtxError("no_such_pool", `There is no file pool at ${pool}`);
     }
     return remote;
+  }
+
+  /** @throws VirtxError pool_locks_failed: the pool that is chosen for replicas takes no new disks */
+  async #requireOpenPool({ pool }: { readonly pool?: string | undefined }): Promise<void> {
+    if (pool !== undefined) await requireOpenPool(this.#site, pool);
   }
 
   #addressOf(host: string, flag: string): string {

@@ -6,7 +6,7 @@ import { hasOwnLayer, type ReplicaDisk } from "../../model/points.ts";
 import type { Begin, Extents } from "../../schema/protocol.ts";
 import { ImageIoError } from "../nbd/client.ts";
 import type { OpenImage } from "../nbd/images.ts";
-import type { Site } from "../common/site.ts";
+import { requireOpenPool, type Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import type { Manifest, ReplicaStore } from "./store.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
@@ -47,12 +47,17 @@ export class Session implements AsyncDisposable {
     defaultPool: string,
   ): Promise<Session> {
     const manifest = await store.read();
+    const existing = [...manifest.incoming ?? [], ...manifest.points.at(-1)?.disks ?? []];
     const incoming: ReplicaDisk[] = [];
     for (const { key, path, bytes, pool = defaultPool } of wanted) {
       const partial = manifest.incoming?.find((disk) => disk.key === key && disk.bytes === bytes);
       // A layer can be larger than its base, but a merge never shrinks that.
       const complete = manifest.points.at(-1)?.disks.find((disk) => disk.key === key && disk.bytes <= bytes);
       const known = await firstIntact(store, [partial, complete]);
+      // A disk that the replica has already stays up to date, whatever its pool has become.
+      if (!existing.some((disk) => disk.key === key && disk.pool === (known?.pool ?? pool))) {
+        await requireOpenPool(site, known?.pool ?? pool);
+      }
       incoming.push(
         known?.bytes === bytes
           ? { ...known, path }
