@@ -78,11 +78,12 @@ export const JOBS = {
   },
 
   async "Restore in place"(vm) {
-    const { content } = vm;
+    const { content, firmware } = vm;
     await backUp(vm);
     await vm.write();
     await vm.virtx(`backup restore VM --yes${vm.isRunning ? " --restart" : ""}`);
     vm.content = content;
+    vm.firmware = firmware;
   },
 
   async "Move a disk"(vm) {

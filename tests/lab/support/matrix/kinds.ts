@@ -26,6 +26,7 @@ async function create(site: Site, isRunning: boolean, flags = "", options = ["",
   const { code, stdout, stderr } = await site.virtx(host, `${line} ${flags}`.trim());
   assert.equal(code, 0, stderr);
   const vm = new Subject(site, stdout.trim(), [emptyDisk(), emptyDisk()]);
+  if (flags.includes(UEFI)) await vm.initializeUefi(isRunning);
   await vm.setRunning(isRunning);
   await vm.write();
   return vm;

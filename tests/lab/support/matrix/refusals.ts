@@ -86,7 +86,7 @@ export function refusalsPage(): string {
 
 <!-- Generated: run tests/unit/scripts/reference_test.ts with UPDATE_GOLDEN=1. -->
 
-A test runs each job on each kind of VM, running and stopped, and compares every byte of the disks.
+Each job works on each kind of VM, running or stopped, unless the table lists it.
 
 - **Jobs:** ${jobs.join(", ")}.
 - **Kinds:** ${Object.keys(KINDS).join(", ")}.
@@ -96,5 +96,14 @@ LUNs have [fewer features](../storage/overview.md). Otherwise, only these are re
 | Job | VM | Reason | Instead |
 | --- | --- | --- | --- |
 ${rows.join("\n")}
+
+## What is tested
+
+After each job, the tests compare every byte of the disks, and a marker in the UEFI variables and the TPM.
+
+- **With every change,** CI runs each job on one VM that is linked and has UEFI, a TPM, snapshots, HA and a
+  replica. The VM runs, except for the jobs that need it stopped.
+- **The long tests** have each job for each kind, running and stopped. For LVM they leave out the switchover.
+- **No complete run is on record for RBD or LVM.** For these two kinds, the table states what the tests expect.
 `;
 }

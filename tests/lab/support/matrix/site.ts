@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { type CommandOutput, must } from "../../../../scripts/command.ts";
 import { type Ceph } from "../../../../scripts/lab/ceph.ts";
+import type { LabHost } from "../../../../scripts/lab/host.ts";
 import { untilJoined } from "../leased_lab.ts";
 import { imagesOf, type TwoSites } from "../two_sites.ts";
 
@@ -13,6 +14,8 @@ export interface Site {
   shell(host: string, script: string): Promise<string>;
   /** Runs a script that gets a name for QEMU's tools. @param source as libvirt has it */
   onImage(host: string, source: string, script: (image: string) => string): Promise<string>;
+  /** Gives access to the variables and TPM state of UEFI VMs. */
+  labHost?(host: string): LabHost;
   readonly remote?: {
     readonly host: string;
     /** The disks of a replica's latest point, as sources. */
@@ -20,23 +23,10 @@ export interface Site {
   };
 }
 
-/**
- * Without KVM, each start of OVMF takes many CPU seconds, and these guests have nothing to boot. So SeaBIOS
- * goes into their flash. They keep their variables and their TPM, and it starts their disks' I/O threads.
- */
-const QUICK_FIRMWARE = `set -e; bios=/usr/share/seabios/bios-256k.bin
-  for code in $(find /usr/share/OVMF -type f -name 'OVMF_CODE*'); do
-    flash=/run/$(basename $code)
-    truncate -s $(($(stat -c %s $code) - $(stat -c %s $bios))) $flash
-    cat $bios >> $flash
-    mount --bind $flash $code
-  done`;
-
 /** @param sites three hosts with leases */
 export async function labSite(sites: TwoSites, ceph?: Ceph): Promise<Site> {
   const desk = (host: string) => sites.desk(Number(host.replace("virt", "")));
   const first = sites.desk(1);
-  for (const n of sites.hosts.numbers) await sites.desk(n).must(QUICK_FIRMWARE);
   await untilJoined(sites.hosts);
   await first.shows("virtx host list --state active -o name", /virt3/);
   for (const n of [1, 3]) {
@@ -55,6 +45,7 @@ export async function labSite(sites: TwoSites, ceph?: Ceph): Promise<Site> {
       source.startsWith("vms/")
         ? must(["bash", "-ec", script(`rbd:${source}:conf=${ceph?.config}`)])
         : desk(host).must(`set -e; ${script(source)}`),
+    labHost: (host) => desk(host).host,
     remote: {
       host: "virt2",
       disks: async (uuid) => imagesOf({ uuid }, (await sites.points(2, { uuid })).at(-1) ?? assert.fail()),

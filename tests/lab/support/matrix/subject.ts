@@ -1,7 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { sha256 } from "../../../../lib/std/sha256.ts";
+import type { LabHost } from "../../../../scripts/lab/host.ts";
 import { until } from "../../../../scripts/lab/until.ts";
+import {
+  bootUefi,
+  type FirmwareFiles,
+  firmwareFiles,
+  type FirmwareMarkers,
+  readFirmwareMarkers,
+  writeFirmwareMarkers,
+} from "../firmware_markers.ts";
 import type { Site } from "./site.ts";
 
 export const DISK_MIB = 4;
@@ -24,6 +33,8 @@ export class Subject {
   host: string;
   isRunning = false;
   readonly snapshots = new Map<string, Content>();
+  /** What its UEFI variables and its TPM must hold, if it has them. */
+  firmware: FirmwareMarkers | undefined;
   /** For `--disk`, after the size of a new one. */
   diskOptions = "";
   /** Whether only its host has its disks. */
@@ -31,6 +42,7 @@ export class Subject {
   /** What must still hold after each job. */
   readonly invariants: (() => Promise<void>)[] = [];
   #writes = 0;
+  readonly #variablesOfSnapshots = new Map<string, string | undefined>();
 
   constructor(readonly site: Site, readonly uuid: string, public content: Content) {
     this.host = site.hosts[0];
@@ -54,8 +66,15 @@ export class Subject {
     this.isRunning = isRunning;
   }
 
-  /** Changes the last block of each disk, and another one. */
+  /** Gives a new UEFI VM its first markers. If it is to run, waits until its firmware does. */
+  async initializeUefi(isRunning: boolean): Promise<void> {
+    await this.#markFirmware();
+    if (isRunning) await bootUefi(this.#labHost, await this.#firmwareFiles(), () => this.setRunning(true));
+  }
+
+  /** Changes two blocks of each disk, and the variables and TPM of a stopped VM. */
   async write(): Promise<void> {
+    if (this.firmware && !this.isRunning) await this.#markFirmware();
     const content = structuredClone(this.content);
     for (const [at, { source, device }] of (await this.#disks()).entries()) {
       const bytes = content[at] ?? assert.fail(`${source} is one disk too many`);
@@ -82,9 +101,12 @@ export class Subject {
     this.content = content;
   }
 
-  /** Asserts its state, and every byte of its disks. */
+  /** Asserts its state, every byte of its disks, and the markers in its variables and TPM. */
   async verify(): Promise<void> {
     await this.requireIn(this.host, async () => (await this.#disks()).map(({ source }) => source));
+    if (this.firmware) {
+      assert.deepEqual(await readFirmwareMarkers(this.#labHost, await this.#firmwareFiles()), this.firmware);
+    }
   }
 
   /** Asserts that images have its content. They are read again if a merge has replaced them meanwhile. */
@@ -114,14 +136,16 @@ export class Subject {
     const name = newName("s");
     await this.virtx(`snapshot create VM ${name}`);
     this.snapshots.set(name, this.content);
+    this.#variablesOfSnapshots.set(name, this.firmware?.variables);
     await this.write();
     return name;
   }
 
-  /** Disks that were added since stay as they are, and detached ones stay away. */
+  /** The TPM and the disks that were added since stay as they are, and detached disks do not return. */
   async revert(name: string): Promise<void> {
     await this.virtx(`snapshot revert VM ${name} --yes`);
     this.content = this.content.map((bytes, at) => this.snapshots.get(name)?.[at] ?? bytes);
+    this.firmware &&= { ...this.firmware, variables: this.#variablesOfSnapshots.get(name) };
     await this.verify();
   }
 
@@ -139,6 +163,9 @@ export class Subject {
     const uuid = (await this.virtx(`vm get ${name} -o template={uuid}`)).trim();
     const copy = new Subject(this.site, uuid, content);
     copy.host = this.host;
+    // Only a restore is the same machine. Other copies must not get the TPM's keys.
+    copy.firmware = this.firmware &&
+      { ...this.firmware, ...!args.startsWith("backup restore") && { tpm: "" } };
     copy.isRunning = args.includes("--live");
     if (copy.isRunning) await copy.untilRestored();
     await copy.verify();
@@ -148,6 +175,19 @@ export class Subject {
   async remove(): Promise<void> {
     await this.setRunning(false);
     await this.virtx("vm delete VM --storage --now --yes");
+  }
+
+  get #labHost(): LabHost {
+    return this.site.labHost?.(this.host) ?? assert.fail("the site has no UEFI VMs");
+  }
+
+  async #firmwareFiles(): Promise<FirmwareFiles> {
+    return firmwareFiles(await this.site.shell(this.host, `virsh dumpxml ${this.uuid}`));
+  }
+
+  async #markFirmware(): Promise<void> {
+    this.firmware = { variables: newName("variables"), tpm: newName("tpm") };
+    await writeFirmwareMarkers(this.#labHost, await this.#firmwareFiles(), this.firmware);
   }
 
   async #disks(): Promise<readonly { source: string; device: string }[]> {
