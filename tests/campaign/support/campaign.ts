@@ -125,6 +125,10 @@ export class Campaign implements AsyncDisposable {
           `${this.ledger.acts.length} acts\n`,
       );
     }
+    // A cluster that refuses everything loses nothing either.
+    if (!this.course.drills && this.ledger.acts.every(({ outcome }) => outcome !== "accepted")) {
+      throw new Error("No request was accepted");
+    }
   }
 
   /** The number of acts by their kind and outcome. */
