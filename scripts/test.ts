@@ -9,7 +9,7 @@
  *     stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on three other Debians
  *     --stack NAME  only on this one: backports, trixie or sid
  *     --release C   the labs run the executable of the commit C, to show that a test finds an old defect
- *     --quick       shortens the walks among the long tests, and leaves out the other heavy files
+ *     --quick       shortens the heavy long tests. The seed decides which of their cases run
  *     --no-build    uses the executable that the previous run has built
  *     --changed     only the tests that depend on what differs from the branch main
  *     --resume      only the tests that have not passed since what they depend on last changed

@@ -4,7 +4,7 @@ import type { Dependencies } from "./dependencies.ts";
 import type { Durations } from "./durations.ts";
 import type { Options } from "./options.ts";
 import { BUILD, checkStep, type Part, stepsFor, testParts, typesStep } from "./parts.ts";
-import { quickRotation, type Rotation, WALK_LENGTH } from "./rotation.ts";
+import { quickDurations, WALK_LENGTH } from "./rotation.ts";
 import { expectedSeconds } from "./schedule.ts";
 import { SHARD_CORES, SHARD_LIMIT_SECONDS, shardSeconds, shardsNeeded, shardsOf } from "./shards.ts";
 import { onStack, surveyStep } from "./stack_tests.ts";
@@ -36,13 +36,19 @@ const SHARED_LAB = ["tests/lab/support/shared_lab.ts"];
 
 export function planRun(options: Options, facts: Facts): Plan {
   const { dependencies, changed, cores } = facts;
-  const { files: selected, durations } = select(options, facts);
+  const { tier } = options;
+  const selected = facts.files.filter((file) => tier === undefined || tierOf(file, facts.durations) === tier);
+  const durations = options.quick
+    ? quickDurations(selected, facts.durations, (file) => dependencies.names(file, WALK_LENGTH))
+    : facts.durations;
   const notes: string[] = [];
-  if (options.quick) notes.push(`--quick leaves out ${facts.files.length - selected.length} heavy files.`);
+  if (options.quick) {
+    notes.push("--quick runs some of the cases of each heavy file. The next --seed runs others.");
+  }
   const runProgram = new Set(selected.filter((file) => dependencies.isAffected(file, PROGRAMS)));
   const labFiles = selected.filter((file) => file.startsWith("tests/lab/"));
   const shareLabs = new Set(labFiles.filter((file) => dependencies.isAffected(file, SHARED_LAB)));
-  let files = selected;
+  let files: readonly string[] = selected;
   // Shards come first: what has changed or passed differs between the machines that run them.
   const all = testParts(files, durations, runProgram, shareLabs);
   if (options.shard) {
@@ -78,12 +84,6 @@ export function planRun(options: Options, facts: Facts): Plan {
       (guessed > 0 ? ` (${guessed} files have only an estimate).` : "."),
   );
   return { parts, notes };
-}
-
-function select({ tier, quick }: Options, { files, durations, dependencies }: Facts): Rotation {
-  const inTier = files.filter((file) => tier === undefined || tierOf(file, durations) === tier);
-  if (!quick) return { files: inTier, durations };
-  return quickRotation(inTier, durations, (file) => dependencies.names(file, WALK_LENGTH));
 }
 
 /** A whole suite gets the whole check, once. A selection gets a check of its types. */

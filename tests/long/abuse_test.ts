@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { print } from "../../scripts/progress.ts";
 import { percentile } from "./support/good_client.ts";
 import { Soak } from "./support/soak.ts";
+import { walkLength } from "../support/walk_length.ts";
 
-const MINUTES = Number(Deno.env.get("VIRTX_TEST_SOAK_MINUTES") ?? 10);
+const MINUTES = walkLength("VIRTX_TEST_SOAK_MINUTES", 10, 2);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** The memory limit for a daemon during all attacks, however long they last. */
 const PEAK_MIB = 400;
@@ -34,6 +35,7 @@ Deno.test("slow clients, half requests, empty frames, hung guests and storage, l
   assert.deepEqual(complaints, []);
   assert.deepEqual(reads.failures, []);
   assert.deepEqual(Object.entries(abuse).filter(([, count]) => count === 0), []);
+  assert.deepEqual(Object.keys(faults).sort(), ["guests hung", "libvirtd killed", "storage hung"]);
   assert.ok(changes.ms.length > changes.failures.length, changes.failures.join("\n"));
   assert.ok(Math.max(...peakMiB) < PEAK_MIB, `${peakMiB} MiB`);
 });

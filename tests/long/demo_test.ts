@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "../fresh/support/fresh_root.ts";
+import { testsInTurn } from "../support/walk_length.ts";
+
+const test = testsInTurn(4);
 
 for (const suite of ["bookworm", "trixie"] as const) {
-  Deno.test(`on ${suite} a user with sudo, a German locale and a path with spaces sees the demo pass, and builds after it`, async () => {
+  test(`on ${suite} a user with sudo, a German locale and a path with spaces sees the demo pass, and builds after it`, async () => {
     const { code, output, end } = await inFreshRoot(
       {
         suite,
@@ -25,7 +28,7 @@ for (const suite of ["bookworm", "trixie"] as const) {
 
 // Debian unstable stands for every release to come.
 for (const suite of ["trixie", "sid"] as const) {
-  Deno.test(`as root on ${suite}, where apt has no lists of packages, the demo passes`, async () => {
+  test(`as root on ${suite}, where apt has no lists of packages, the demo passes`, async () => {
     const demo = await readmeCommand("task demo");
     const { code, output, end } = await inFreshRoot(
       { suite },

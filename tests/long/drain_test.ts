@@ -1,32 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { DrainReport } from "../../lib/model/cluster/drain.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { installButtonGuest } from "../lab/support/button_guest.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import type { LabCluster } from "../lab/support/lab_cluster.ts";
+import {
+  DRAIN_TIMEOUT_MS,
+  killDuringDrain,
+  killDuringResume,
+  reportOf,
+  SMALL,
+  startIdleVm,
+  whereabouts,
+} from "../lab/support/interrupted_drain.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { checkScene } from "../support/cli_documents.ts";
 import { awaitRebootRequest, interceptReboot } from "./support/reboots.ts";
+import { testsInTurn } from "../support/walk_length.ts";
 
-const PATIENCE_MS = 1_800_000;
-const SMALL = "--cpu-model maximum --memory 16MiB -q";
-
-/** The drain of a host, or undefined while that host does not tell. */
-function reportOf(cluster: LabCluster, n = 1): Promise<DrainReport | undefined> {
-  return cluster.daemon(n).json<DrainReport>("GET", `/hosts/${cluster.uuid(n)}/drain`).catch(() => undefined);
-}
-
-/**
- * Each VM with its state and host, once all invariants hold: no second guest, no record or file left over.
- */
-async function whereabouts(desk: CliHost): Promise<string[]> {
-  // A kill in the middle of a record leaves its temporary file, which hosts only remove after an hour.
-  await desk.sh("find /vms/.virtxd -name '.*.tmp' -mmin +0.5 -delete");
-  await desk.cluster.settled(300_000);
-  return (await desk.must("virtx vm list -o 'template={name} {state} {host}'")).trim().split("\n");
-}
+const test = testsInTurn(2);
 
 /** Creates a VM on host 1 whose guest obeys the power button. */
 async function createObedient(desk: CliHost, name: string, flags = ""): Promise<void> {
@@ -37,14 +29,12 @@ async function createObedient(desk: CliHost, name: string, flags = ""): Promise<
   );
 }
 
-Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times", async (t) => {
+test("a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times", async (t) => {
   const step = dependentSteps(t);
   await using up = await MigrationCluster.up(3);
   const { cluster } = up;
   const desk = await CliHost.set(cluster, 2);
   const first = await CliHost.set(cluster, 1);
-  const create = (name: string, flags = "") =>
-    desk.must(`virtx vm create --name ${name} ${SMALL} --host virt1 --disk size=8MiB --start ${flags}`);
   const plain = Array.from({ length: 16 }, (_, n) => `vm${n + 10}`);
 
   await step("a host has 16 plain guests, three that cannot move, and one that writes too fast", async () => {
@@ -52,11 +42,11 @@ Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, althoug
     await dirty.start();
     await desk.must("virtx host set virt1 --tags gpu");
     await first.must("ip link add only1 type bridge && ip link set only1 up");
-    await create("tagged", "--custom virtx.host-tags=gpu");
-    await create("bridged", "--net bridge=only1");
-    const snapped = (await create("snapped")).trim();
+    await startIdleVm(desk, "tagged", "--custom virtx.host-tags=gpu");
+    await startIdleVm(desk, "bridged", "--net bridge=only1");
+    const snapped = await startIdleVm(desk, "snapped");
     await first.must(`virsh snapshot-create-as ${snapped} before`);
-    for (const name of plain) await create(name);
+    for (const name of plain) await startIdleVm(desk, name);
     await first.boot(dirty.vm);
     await dirty.dirty(1, [48, 40]);
     await cluster.agreed();
@@ -72,17 +62,11 @@ Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, althoug
     await desk.must(
       "virtx host drain virt1 --bandwidth 2MiB --deadline 8m --parallel 4 --per-target 2 --no-wait",
     );
-    for (const moved of [0, 2, 6, 10, 16]) {
-      await until(`${moved} VMs to have moved, and another one to migrate`, async () => {
-        const { phase = "draining", vms = [] } = await reportOf(cluster) ?? {};
-        assert.equal(phase, "draining", JSON.stringify(vms));
-        const count = (wanted: string) => vms.filter(({ state }) => state === wanted).length;
-        return (count("moved") >= moved && count("migrating") > 0) || undefined;
-      }, PATIENCE_MS);
-      await cluster.killDaemon(1);
-      await cluster.startDaemon(1);
-    }
-    const { code, stdout, stderr } = await desk.sh("virtx host drain virt1 --status -o wide", PATIENCE_MS);
+    await killDuringDrain(desk, [0, 2, 6, 10, 16]);
+    const { code, stdout, stderr } = await desk.sh(
+      "virtx host drain virt1 --status -o wide",
+      DRAIN_TIMEOUT_MS,
+    );
     assert.equal(code, 1, stderr);
     assert.equal(stdout.match(/^vm\d+ +moved +virt[23]/gm)?.length, 16, stdout);
     assert.match(stdout, /^tagged +stayed +virt1 .*virt2, virt3: it lacks the tag "gpu"/m);
@@ -102,21 +86,14 @@ Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, althoug
   });
 
   await step("the resume brings all back, although virtxd is killed again", async () => {
-    await desk.must("virtx host resume virt1 --no-wait");
-    await until("a VM to return", async () => {
-      return (await reportOf(cluster))?.vms.some(({ state }) => state === "returning") || undefined;
-    }, PATIENCE_MS);
-    await cluster.killDaemon(1);
-    await cluster.startDaemon(1);
-    const { code, stdout } = await desk.sh("virtx host drain virt1 --status", PATIENCE_MS);
-    assert.equal(code, 0, stdout);
+    await killDuringResume(desk);
     assert.deepEqual((await whereabouts(desk)).filter((line) => !/ running virt1$/.test(line)), [
       "dirty poweroff virt1",
     ]);
   });
 });
 
-Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
+test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
   const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2);
   const { cluster } = up;
@@ -163,7 +140,7 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
   await step("the hosts reboot one after the other", async () => {
     for (const { host } of [desk, second]) await interceptReboot(host);
     const before = await whereabouts(desk);
-    const command = desk.sh("virtx cluster reboot --shutdown --yes -o json", PATIENCE_MS);
+    const command = desk.sh("virtx cluster reboot --shutdown --yes -o json", DRAIN_TIMEOUT_MS);
     for (const n of [2, 1]) {
       await awaitRebootRequest(cluster.host(n));
       if (n === 1) assert.equal((await command).code, 0, (await command).stderr);
@@ -174,7 +151,7 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     await until(
       "virt1 to resume",
       async () => (await reportOf(cluster))?.phase === "resumed" || undefined,
-      PATIENCE_MS,
+      DRAIN_TIMEOUT_MS,
     );
     const after = await CliHost.set(cluster, 2);
     assert.deepEqual(await whereabouts(after), before);
@@ -185,7 +162,10 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     const again = await CliHost.set(cluster, 1);
     for (const n of [1, 2]) await interceptReboot(cluster.host(n));
     const { started } = await reportOf(cluster) ?? assert.fail();
-    const command = again.sh("echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes", PATIENCE_MS);
+    const command = again.sh(
+      "echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes",
+      DRAIN_TIMEOUT_MS,
+    );
     await awaitRebootRequest(cluster.host(2));
     await again.must("kill $(cat /run/pid)");
     const { code, stderr } = await command;
@@ -196,7 +176,7 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     await until(
       "virt2 to resume",
       async () => (await reportOf(cluster, 2))?.phase === "resumed" || undefined,
-      PATIENCE_MS,
+      DRAIN_TIMEOUT_MS,
     );
     await whereabouts(again);
     assert.equal((await reportOf(cluster))?.started, started);
@@ -206,14 +186,21 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     const again = await CliHost.set(cluster, 1);
     await interceptReboot(cluster.host(2));
     const { started } = await reportOf(cluster) ?? assert.fail();
-    const command = again.sh("echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes", PATIENCE_MS);
+    const command = again.sh(
+      "echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes",
+      DRAIN_TIMEOUT_MS,
+    );
     await awaitRebootRequest(cluster.host(2));
     await again.must("kill -KILL $(cat /run/pid)");
     await command;
     await cluster.host(2).crash();
     await cluster.boot(2);
     const status = (): Promise<string> => again.must("virtx cluster reboot --status");
-    await until("its end", async () => !(await status()).includes("is running") || undefined, PATIENCE_MS);
+    await until(
+      "its end",
+      async () => !(await status()).includes("is running") || undefined,
+      DRAIN_TIMEOUT_MS,
+    );
     assert.match(await status(), /was cancelled: 1 of 2 done; the command that began it has ended/);
     assert.equal((await reportOf(cluster))?.started, started);
   });

@@ -6,9 +6,12 @@ import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { LabDaemon } from "../lab/support/lab_daemon.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { walkLength } from "../support/walk_length.ts";
 
 const LARGEST_DISK_MIB = 4;
 const MOST_BOOTS = 6;
+/** With fewer than 2,000, chance may miss a status that the test expects. */
+const REQUESTS = walkLength("VIRTX_TEST_REQUESTS", 5_000, 2_000);
 
 /**
  * What a creation needs to succeed, which chance does not bring about: a disk that can be made, and no
@@ -53,7 +56,7 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
   };
 }
 
-Deno.test("5,000 random requests to the executable on a real host bring no defect and no stall", async () => {
+Deno.test("random requests to the executable on a real host bring no defect and no stall", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   const host = lab.host();
   // A launch of a built-in distribution must not ask its public server.
@@ -71,7 +74,7 @@ Deno.test("5,000 random requests to the executable on a real host bring no defec
     // A redirection is an answer, too.
     send: (request) => fetch(request, { redirect: "manual", client }),
     base: "http://localhost",
-    runs: 5_000,
+    runs: REQUESTS,
     known,
     tame: tamer(),
   });

@@ -8,6 +8,7 @@ import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { button, pageLab, press, rowOf, sees, tabTo } from "../lab/support/page_lab.ts";
+import { hasTurn } from "../support/walk_length.ts";
 
 /** Waits until the guest's screen is connected, and has something else than black on it. */
 async function seesPicture(page: Page): Promise<void> {
@@ -30,6 +31,8 @@ async function run(serial: Page, line: string, answer: RegExp): Promise<void> {
 
 Deno.test("a newcomer does all jobs in a browser", async (t) => {
   const step = dependentSteps(t);
+  /** For the steps that the rest of the story does not need. */
+  const stepInTurn = (turn: number): typeof step => hasTurn(turn, 2) ? step : () => Promise.resolve();
   await using lab = await pageLab();
   const { browser, cluster } = lab;
   const page = await lab.visit(1);
@@ -297,7 +300,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await browser.inspect(page, "vms");
   });
 
-  await step(
+  await stepInTurn(0)(
     "mouse: an admin is told what stays before a drain, and ends the maintenance again",
     async () => {
       const admin = await lab.signedIn(2, "eve", "admin");
@@ -385,36 +388,39 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n/vms/ds/web1/disk0.qcow2\n");
   });
 
-  await step("mouse: a VM is made from an ISO on the storage, and gets CPUs, space and a NIC", async () => {
-    await cluster.host(1).exec(["truncate", "-s", "1M", "/vms/ds/install.iso"]);
-    for (const name of ["app2", "app1"]) {
-      await page.goto("/ui/vms/new");
-      await page.getByLabel("Name").fill(name);
-      await page.getByLabel("Memory").fill("64 MiB");
-      await page.getByLabel("Host").selectOption("virt1");
-      await page.getByLabel("Source").selectOption("Install from an ISO file");
-      await page.getByLabel("ISO file", { exact: true }).selectOption("A file on the storage…");
-      await page.getByLabel("Path").fill("/vms/ds/install.iso");
-      await page.getByLabel("Start it afterwards").uncheck();
-      await button(page, "Create VM").click();
-      await sees(page, `${name} was created`);
-    }
-    await page.getByRole("link", { name: "Edit" }).click();
-    await page.getByLabel("vCPUs").fill("2");
-    await page.getByLabel("Size of /vms").fill("11 GiB");
-    await button(page, "Add a NIC").click();
-    await button(page, "Save changes").click();
-    await sees(page, "app1 was changed");
-    const { cpudef, osdisk, disks, nets } = (await lab.vm("app1")).def;
-    assert.deepEqual([vcpus(cpudef), osdisk.size, disks[0]?.path, nets.length], [
-      2,
-      11 * 1024,
-      "/vms/ds/install.iso",
-      2,
-    ]);
-  });
+  await stepInTurn(1)(
+    "mouse: a VM is made from an ISO on the storage, and gets CPUs, space and a NIC",
+    async () => {
+      await cluster.host(1).exec(["truncate", "-s", "1M", "/vms/ds/install.iso"]);
+      for (const name of ["app2", "app1"]) {
+        await page.goto("/ui/vms/new");
+        await page.getByLabel("Name").fill(name);
+        await page.getByLabel("Memory").fill("64 MiB");
+        await page.getByLabel("Host").selectOption("virt1");
+        await page.getByLabel("Source").selectOption("Install from an ISO file");
+        await page.getByLabel("ISO file", { exact: true }).selectOption("A file on the storage…");
+        await page.getByLabel("Path").fill("/vms/ds/install.iso");
+        await page.getByLabel("Start it afterwards").uncheck();
+        await button(page, "Create VM").click();
+        await sees(page, `${name} was created`);
+      }
+      await page.getByRole("link", { name: "Edit" }).click();
+      await page.getByLabel("vCPUs").fill("2");
+      await page.getByLabel("Size of /vms").fill("11 GiB");
+      await button(page, "Add a NIC").click();
+      await button(page, "Save changes").click();
+      await sees(page, "app1 was changed");
+      const { cpudef, osdisk, disks, nets } = (await lab.vm("app1")).def;
+      assert.deepEqual([vcpus(cpudef), osdisk.size, disks[0]?.path, nets.length], [
+        2,
+        11 * 1024,
+        "/vms/ds/install.iso",
+        2,
+      ]);
+    },
+  );
 
-  await step("mouse: VMs are started together, moved by a drain, and deleted together", async () => {
+  await stepInTurn(1)("mouse: VMs are started together, moved by a drain, and deleted together", async () => {
     const apps = async () =>
       (await cluster.vms(1)).map(({ fields }) => fields).filter(({ name }) => /^app/.test(name));
     await page.goto("/ui/vms?q=app");

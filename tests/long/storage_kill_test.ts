@@ -14,6 +14,9 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { Victim } from "../lab/support/victim.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { sweep } from "./support/kill_sweep.ts";
+import { testsInTurn } from "../support/walk_length.ts";
+
+const test = testsInTurn(4);
 
 const CHAP = { user: "vms", password: "correct-horse-12" };
 const POOL = "/vms/ds/fast";
@@ -34,7 +37,7 @@ async function scene(held: AsyncDisposableStack, sanlock = false) {
 
 for (const sanlock of [true, false]) {
   const kind = sanlock ? "under leases" : "without leases";
-  Deno.test(`${kind}, a VM with a file, a LUN and an iSCSI disk survives kill -9 at each step`, async (t) => {
+  test(`${kind}, a VM with a file, a LUN and an iSCSI disk survives kill -9 at each step`, async (t) => {
     await using devices = new AsyncDisposableStack();
     await using held = new AsyncDisposableStack();
     const { host, target, victim, setSecret } = await scene(held, sanlock);
@@ -108,7 +111,7 @@ for (const sanlock of [true, false]) {
   });
 }
 
-Deno.test("a pool can be added and forgotten after kill -9 at each step of that", async (t) => {
+test("a pool can be added and forgotten after kill -9 at each step of that", async (t) => {
   await using held = new AsyncDisposableStack();
   const { host, victim } = await scene(held);
   let mount: FuseStorage | undefined;
@@ -147,7 +150,7 @@ Deno.test("a pool can be added and forgotten after kill -9 at each step of that"
     }));
 });
 
-Deno.test("a secret is changed completely or not at all, after kill -9 at each step", async (t) => {
+test("a secret is changed completely or not at all, after kill -9 at each step", async (t) => {
   await using held = new AsyncDisposableStack();
   const { host, target, victim, setSecret } = await scene(held);
   const secrets = async (daemon: LabDaemon) =>

@@ -1,105 +1,38 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import {
-  DiskManagement,
-  DiskProvisioning,
-  Firmware,
-  MigrationType,
-  Runstate,
-} from "../../lib/model/enums.ts";
-import type { Vmdef } from "../../lib/model/vm.ts";
+import { Runstate } from "../../lib/model/enums.ts";
 import { imagesOf } from "../../scripts/lab/images.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import type { LabCluster } from "../lab/support/lab_cluster.ts";
-import type { LabDaemonOptions } from "../lab/support/lab_daemon.ts";
-import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
+import { MigrationCluster, type Traveller } from "../lab/support/migration_cluster.ts";
 import { arrives, isWell, SETTLE_MS, sharesCluster } from "../lab/support/mixed_cluster.ts";
+import {
+  COLD,
+  createOn,
+  exists,
+  lives,
+  restartDaemon,
+  RollingUpgrade,
+  runsOn,
+} from "../lab/support/rolling_upgrade.ts";
 import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { PREVIOUS_RELEASE, versionBefore } from "./support/version_before.ts";
+import { testsInTurn } from "../support/walk_length.ts";
 
-const COLD = { migration_type: MigrationType.cold };
+const test = testsInTurn(4);
 
-function vmdef(name: string, but: Partial<Vmdef> = {}): Vmdef {
-  const made = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
-  return { ...SMALL_VMDEF, name, osdisk: disk(`/vms/ds/${name}.qcow2`, made), ...but };
-}
-
-/**
- * Has a VM go through its life on one host, while another is asked, and move to that and back; nothing is
- * left of it.
- */
-async function lives(
-  cluster: LabCluster,
-  { name, on, by }: { readonly name: string; readonly on: number; readonly by: number },
-): Promise<void> {
-  const [here, there] = [cluster.daemon(on), cluster.daemon(by)];
-  const vm = await there.json<string>("POST", "/vms", { vmdef: vmdef(name), host: cluster.uuid(on) });
-  const traveller = new Traveller(cluster, vm);
-  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS); // the version before learns of it by gossip alone
-  const { def } = await there.json<{ def: Vmdef }>("GET", `/vms/${vm}`);
-  const more = { ...def, memory: { ...def.memory, total: 192 } };
-  await there.json("PUT", `/vms/${vm}`, { vmdef: more, deletestorage: false });
-  await arrives(traveller, by, by, COLD);
-  await traveller.restsOn(by, Runstate.poweroff, SETTLE_MS);
-  await here.json("PUT", `/vms/${vm}`, { vmdef: def, deletestorage: false });
-  await here.json("POST", `/vms/${vm}/runstate/boot`);
-  await here.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
-  await arrives(traveller, on, by, COLD);
-  // What virsh has removed comes back from the registry, which the version before changes a moment later.
-  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
-  await cluster.host(on).exec(["virsh", "undefine", vm]);
-  await there.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(on) });
-  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
-  await there.json("DELETE", `/vms/${vm}`, { deletestorage: true });
-  assert.equal(await exists(cluster, `/vms/ds/${name}.qcow2`), false);
-  // The disk is nobody's, so that another VM may have it at once.
-  const next = await there.json<string>("POST", "/vms", { vmdef: vmdef(name), host: cluster.uuid(on) });
-  await new Traveller(cluster, next).restsOn(on, Runstate.poweroff, SETTLE_MS);
-  await there.json("DELETE", `/vms/${next}`, { deletestorage: true });
-  await cluster.settled(SETTLE_MS);
-}
-
-async function exists(cluster: LabCluster, path: string): Promise<boolean> {
-  return (await cluster.host(1).run(["test", "-e", path])).code === 0;
-}
-
-Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", async (t) => {
+test("a cluster is upgraded host by host while a VM runs, and taken back", async (t) => {
   const before = { executable: await versionBefore() };
   await using up = await MigrationCluster.up(3, { certified: false, ...before }); // that version has no TLS
   const { cluster } = up;
-  const restart = async (n: number, options: LabDaemonOptions) => {
-    await cluster.startDaemon(n, options);
-    await cluster.complete();
-  };
-  const web = await Traveller.create(cluster, "web");
-  await web.boot();
-  const create = async (name: string, on: number, but: Partial<Vmdef> = {}) => {
-    const body = { vmdef: vmdef(name, but), host: cluster.uuid(on) };
-    return new Traveller(cluster, await cluster.daemon(on).json<string>("POST", "/vms", body));
-  };
-  /** Starts a guest, so that its firmware writes its variables, and ends it. */
-  const runsOn = async ({ vm }: Traveller, n: number) => {
-    await cluster.daemon(n).json("POST", `/vms/${vm}/runstate/boot`);
-    await cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
-  };
-  const uefi = await create("uefi", 2, { firmware: Firmware.uefi });
-  await runsOn(uefi, 2);
+  const upgrade = await RollingUpgrade.prepare(cluster);
+  const { web, uefi } = upgrade;
 
-  await t.step("one host is of the new version", async () => {
-    await restart(1, {});
-    await web.restsOn(1, Runstate.running, SETTLE_MS);
-    await isWell(cluster);
-    await web.answersOn(1);
-  });
+  await t.step("one host is of the new version", () => upgrade.upgradeFirstHost());
 
-  await t.step("a VM migrates live from one version to the other and back, whoever is asked", async () => {
-    for (const [to, by] of [[2, 1], [1, 2], [2, 3], [3, 1], [1, 3]] as const) {
-      await arrives(web, to, by);
-      await web.restsOn(to, Runstate.running, SETTLE_MS);
-    }
-    await web.answersOn(1);
-  });
+  await t.step(
+    "a VM migrates live from one version to the other and back, whoever is asked",
+    () => upgrade.migrateLive([[2, 1], [1, 2], [2, 3], [3, 1], [1, 3]]),
+  );
 
   await t.step("a VM with snapshots stays away from the earlier version", async () => {
     const desk = await CliHost.set(cluster, 1);
@@ -109,20 +42,9 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
     await desk.must("virtx vm delete layered --storage --now --yes");
   });
 
-  await t.step("VMs of either live, move and go, asked of either", async () => {
-    await lives(cluster, { name: "mine", on: 1, by: 2 });
-    await lives(cluster, { name: "yours", on: 2, by: 1 });
-    await isWell(cluster);
-  });
+  await t.step("VMs of either live, move and go, asked of either", () => upgrade.manageVmsOfBothVersions());
 
-  await t.step("UEFI variables go along to the new version and back", async () => {
-    for (const to of [1, 2]) {
-      await arrives(uefi, to, 1, COLD);
-      await uefi.restsOn(to, Runstate.poweroff, SETTLE_MS);
-      await runsOn(uefi, to);
-    }
-    assert.ok(await exists(cluster, `/vms/ds/nvram/${uefi.vm}.fd`));
-  });
+  await t.step("UEFI variables go along to the new version and back", () => upgrade.moveUefiVariables());
 
   await t.step("the new client finds nothing wrong with either, and changes what either has", async () => {
     const desk = await CliHost.set(cluster, 1);
@@ -138,20 +60,12 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
     assert.match(await desk.must("virtx vm get uefi"), /^Memory +192 MiB$/m);
   });
 
-  await t.step("all are", async () => {
-    for (const n of [2, 3]) {
-      await restart(n, {});
-      await isWell(cluster);
-    }
-    await web.restsOn(1, Runstate.running, SETTLE_MS);
-    for (const to of [2, 3, 1]) await arrives(web, to, 1);
-    await lives(cluster, { name: "new", on: 1, by: 2 });
-    await web.answersOn(1);
-  });
+  await t.step("all are", () => upgrade.upgradeOtherHosts());
 
-  const half = await create("half", 1), whole = await create("whole", 1);
+  const half = await createOn(cluster, "half", 1);
+  const whole = await createOn(cluster, "whole", 1);
   const cutOff = async ({ vm }: Traveller, point: string, deletestorage: boolean) => {
-    await restart(1, { env: { VIRTX_TEST_STOP_AT: `delete.${point}` } });
+    await restartDaemon(cluster, 1, { env: { VIRTX_TEST_STOP_AT: `delete.${point}` } });
     const request = cluster.daemon(1).json("DELETE", `/vms/${vm}`, { deletestorage }).catch(() => {});
     await cluster.daemon(1).says("halted at a fault point");
     await cluster.killDaemon(1);
@@ -160,10 +74,10 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
 
   await t.step("back, where a deletion was cut off nothing is lost, and that is told", async () => {
     await cutOff(half, "undefined", false);
-    await restart(1, before);
-    await restart(1, {});
+    await restartDaemon(cluster, 1, before);
+    await restartDaemon(cluster, 1);
     await cutOff(whole, "committed", true);
-    for (const n of cluster.numbers) await restart(n, before);
+    for (const n of cluster.numbers) await restartDaemon(cluster, n, before);
     const { degraded } = await (await fetch(`${cluster.daemon(1).url}/readyz`)).json();
     assert.match(String(degraded), /^the journal had 2 records that cannot be read/);
     for (const name of ["half", "whole"]) assert.ok(await exists(cluster, `/vms/ds/${name}.qcow2`));
@@ -182,7 +96,7 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
   });
 
   await t.step("and forth", async () => {
-    for (const n of cluster.numbers) await restart(n, {});
+    for (const n of cluster.numbers) await restartDaemon(cluster, n);
     await isWell(cluster);
     await lives(cluster, { name: "forth", on: 1, by: 2 });
     await arrives(web, 1, 1);
@@ -200,7 +114,7 @@ Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", 
 
 for (const [release, { commit }] of recordings<{ commit: string }>("release.json")) {
   if (release === FIRST_RELEASE || release === PREVIOUS_RELEASE.version) continue; // that one is a lab test
-  Deno.test(
+  test(
     `${release} shares a secured cluster, and reads what this version writes`,
     (t) => sharesCluster(t, release, commit),
   );

@@ -23,7 +23,7 @@ async function writes({ guest }: KernelHost): Promise<boolean> {
   return (await guest.run(`${write} || ${write}`)).code === 0;
 }
 
-export const LUN_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
+export const LOGIN_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "all hosts log in to a target, and find a new LUN by a rescan"(hosts) {
     const { one, two } = hosts;
     await hosts.addLun(POOL_LUN);
@@ -33,7 +33,10 @@ export const LUN_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<
     checkScene("storage iscsi rescan", await two.virtx("storage iscsi rescan -o json"));
     await one.shows("storage list", new RegExp(`wwn-0x${FENCED_LUN.name} .*virt1, virt2`));
   },
+};
 
+/** They follow LOGIN_STEPS, and no later step needs them. */
+export const LUN_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "a guest migrates on a fenced LUN, and a start takes the LUN from the other host"(hosts) {
     const { one, two, directory } = hosts;
     const disk = await WriterDisk.install(`${directory}/lun${FENCED_LUN.number}`);

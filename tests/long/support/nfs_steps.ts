@@ -37,7 +37,8 @@ async function logs(host: KernelHost, pattern: RegExp): Promise<void> {
   await until(`${host.name} to log ${pattern}`, isLogged, PATIENCE_MS, 2_000);
 }
 
-export const NFS_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
+/** They leave the VM "db" running on the second host. */
+export const START_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "both hosts join the lockspace, and pass the check of the storage"({ one, two }) {
     for (const host of [one, two]) await logs(host, /in sanlock's lockspace/);
     await two.shows("storage check /vms", /virt1 +ok[^]*virt2 +ok/);
@@ -59,7 +60,10 @@ export const NFS_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<
     await one.shows("lease list", /^db +vm +held +virt2 /m);
     await one.refuses("vm register db --host virt1 --yes", /host virt2 has it, running/);
   },
+};
 
+/** They follow START_STEPS, and leave the VM where it was. */
+export const OWNERSHIP_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "a start by virsh elsewhere is refused, and the guest gets its image back from root"(hosts) {
     const { one, two } = hosts;
     const stdin = await two.guest.must(`${VIRSH} dumpxml --inactive ${GUEST}`);
@@ -99,7 +103,10 @@ export const NFS_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<
       /Failed to get .* lock/,
     );
   },
+};
 
+/** They follow START_STEPS, and leave the second host off. */
+export const SURVIVOR_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "after a power cut it is restarted elsewhere, which waits for its lock and says so"(hosts) {
     const { one, two } = hosts;
     await two.virtx("ha enable db --accept-no-watchdog");

@@ -20,10 +20,13 @@ export const PREVIOUS_RELEASE = { version: "0.5.0", commit: "50cb5d88" } as cons
  */
 export async function versionBefore(commit: string = COMMIT): Promise<string> {
   const executable = `${CACHE}/virtxd-${commit}`;
+  await Deno.mkdir(CACHE, { recursive: true });
+  // Tests that run side by side may need the same version. The second waits for the first one's build.
+  using lock = await Deno.open(`${executable}.lock`, { create: true, write: true });
+  await lock.lock(true);
   if (await Deno.stat(executable).then(() => true, () => false)) return executable;
   await using source = await checkOut(commit);
   const built = await buildIn(source.directory);
-  await Deno.mkdir(CACHE, { recursive: true });
   await Deno.copyFile(built, `${executable}.new`);
   await Deno.rename(`${executable}.new`, executable);
   return executable;

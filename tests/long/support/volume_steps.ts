@@ -75,7 +75,8 @@ function create(name: string, mib: number, host: KernelHost): string {
   return `vm create --name ${name} ${SMALL_VM} --disk size=${mib}MiB,pool=san --host ${host.name}`;
 }
 
-export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
+/** They follow LOGIN_STEPS, and leave the pool with the stopped VM "web". */
+export const POOL_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "only an empty LUN becomes a pool"({ one, two }) {
     const add = `storage add ${POOL_LUN.name} --name san`;
     await one.guest.must(`mkswap ${LUN_PATH}`);
@@ -107,7 +108,10 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await two.guest.run("pvscan --cache --activate ay; vgchange --activate y");
     assert.deepEqual([await active(one), await active(two)], ["", ""]);
   },
+};
 
+/** They follow POOL_STEPS, and no later step needs them. */
+export const ACTIVE_VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "a full pool is told, and its last volume cannot disguise the LUN"({ one, two, directory }) {
     await lvm(one, "lvcreate --name rest --extents 100%FREE --activate n --zero n virtxd.san");
     await markAsRaid(`${directory}/lun${POOL_LUN.number}`, FIRST_VOLUME_AT + CAPACITY * MIB);
@@ -219,7 +223,10 @@ export const VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promi
     await two.virtx("vm delete pair --storage --yes");
     await two.guest.must("dmsetup remove --retry mpatha");
   },
+};
 
+/** They follow POOL_STEPS, and remove the pool. */
+export const POOL_CHANGE_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promise<void>>> = {
   async "one host at a time changes a pool"({ one, two }) {
     let second: Promise<string> | undefined;
     const first = await one.haltedAt("volume.leased", create("a", 2, one), async () => {

@@ -4,11 +4,12 @@ import { BEYOND_DEMO } from "../../../scripts/packages/names.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 import { STRUCTURAL_TESTS, testsOfChange } from "../../../scripts/test/changed.ts";
 import { Dependencies } from "../../../scripts/test/dependencies.ts";
-import { readDurations, total } from "../../../scripts/test/durations.ts";
+import { durationOf, readDurations, total } from "../../../scripts/test/durations.ts";
 import { featureDirectoryOf } from "../../../scripts/test/features.ts";
 import { parseOptions } from "../../../scripts/test/options.ts";
 import { type Facts, planRun } from "../../../scripts/test/plan.ts";
 import { packagesFor } from "../../../scripts/test/prerequisites.ts";
+import { HEAVY_CPU_SECONDS, INDIVISIBLE, QUICK_SHARES, WALK_LENGTH } from "../../../scripts/test/rotation.ts";
 import { expectedSeconds } from "../../../scripts/test/schedule.ts";
 import { readSourceTree, testFiles } from "../../../scripts/test/source_tree.ts";
 import { STACK_TESTS } from "../../../scripts/test/stack_tests.ts";
@@ -58,13 +59,29 @@ Deno.test("a run installs only the packages that its tests use", () => {
   assert.deepEqual(installed.map((all) => some.filter((name) => all.includes(name))), [["restic"], some]);
 });
 
-Deno.test("six quick shards take about 20 minutes each, and have the walks but no other heavy file", () => {
-  const shards = [1, 2, 3, 4, 5, 6].map((n) => plan(`long --quick --shard ${n}/6`));
-  const files = shards.flatMap(({ files }) => files);
-  assert.deepEqual(files.sort(), plan("long --quick").files.sort());
-  assert.ok(files.includes("tests/long/snapshot_walk_test.ts"));
-  assert.ok(!files.includes("tests/long/kernel_hosts_test.ts"));
-  for (const { parts } of shards) assert.ok(expectedSeconds(parts, 2) <= 24 * 60);
+Deno.test("the manual's quick shards hold each long test once, and take about 20 minutes each", async () => {
+  const manual = await Deno.readTextFile(`${ROOT}/lib/docs/internals/testing.md`);
+  const count = Number(/task test long --quick --shard i\/(\d+)/.exec(manual)?.[1]);
+  const shards = Array.from({ length: count }, (_, n) => plan(`long --quick --shard ${n + 1}/${count}`));
+  assert.deepEqual(shards.flatMap(({ files }) => files).sort(), testFiles(["tests/long"], tree).toSorted());
+  for (const { parts } of shards) {
+    assert.ok(expectedSeconds(parts, 2) <= 24 * 60, "raise the number of quick shards");
+  }
+});
+
+Deno.test("each heavy long test has a quick form, and each quick form has an estimate", () => {
+  const files = testFiles(["tests/long"], tree);
+  const quick = files.filter((file) => dependencies.names(file, WALK_LENGTH));
+  const heavy = files.filter((file) => durationOf(file, durations).cpu > HEAVY_CPU_SECONDS);
+  assert.deepEqual(
+    heavy.filter((file) => !quick.includes(file) && !INDIVISIBLE.includes(file)),
+    [],
+    `let their cases take turns, with ${WALK_LENGTH}`,
+  );
+  const withoutWalk = quick.filter((file) => !tree.get(file)?.includes("walkLength("));
+  assert.deepEqual(withoutWalk.filter((file) => !QUICK_SHARES.has(file)), [], "add them to QUICK_SHARES");
+  assert.deepEqual([...QUICK_SHARES.keys()].filter((file) => !quick.includes(file)), []);
+  assert.deepEqual(INDIVISIBLE.filter((file) => !files.includes(file) || quick.includes(file)), []);
 });
 
 Deno.test("the manual's shards hold each long test once, on any machine, and end within 90 minutes", async () => {

@@ -19,8 +19,9 @@ import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { fenceLogin, mountCephFs } from "../../support/cephfs.ts";
 import { type CheckedVm, OFFSET, RbdChecker } from "../../support/rbd_checker.ts";
+import { walkLength } from "../../../support/walk_length.ts";
 
-const FAULTS = Number(Deno.env.get("VIRTX_TEST_FAULTS") ?? 21),
+const FAULTS = walkLength("VIRTX_TEST_FAULTS", 21, 3),
   VMS = Number(Deno.env.get("VIRTX_TEST_VMS") ?? 14),
   UNTIL = Date.parse(Deno.env.get("VIRTX_TEST_UNTIL") ?? "") || Infinity;
 const KINDS = ["partitioned", "frozen", "powered off"] as const;

@@ -5,13 +5,16 @@ import { until } from "../../../../scripts/lab/until.ts";
 import { HA_PATIENCE_MS, untilShown } from "../../../lab/support/ha_status.ts";
 import { testCases } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
+import { testsInTurn } from "../../../support/walk_length.ts";
 
-Deno.test("of two hosts either may die, and the other takes all", async (t) => {
+const test = testsInTurn(7);
+
+test("of two hosts either may die, and the other takes all", async (t) => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1, 2] });
   await testCases(t, ha, ["power cut", "power cut", "sanlock killed", "power cut of all"]);
 });
 
-Deno.test("a guest whose host keeps the storage runs on, whatever else fails", async (t) => {
+test("a guest whose host keeps the storage runs on, whatever else fails", async (t) => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1] });
   await testCases(t, ha, [
     "QEMU killed",
@@ -24,7 +27,7 @@ Deno.test("a guest whose host keeps the storage runs on, whatever else fails", a
   ]);
 });
 
-Deno.test("a guest whose host loses the storage is restarted, and never runs twice", async (t) => {
+test("a guest whose host loses the storage is restarted, and never runs twice", async (t) => {
   await using ha = await HaLab.up({ hosts: 3, writers: [1] });
   await testCases(t, ha, [
     "storage only",
@@ -35,7 +38,7 @@ Deno.test("a guest whose host loses the storage is restarted, and never runs twi
 });
 
 // The watchdog would reset the host, so this one has none. Its guest may write until sanlock has woken up.
-Deno.test("a host that thaws after the restart elsewhere ends its guest, and gives the VM up", async () => {
+test("a host that thaws after the restart elsewhere ends its guest, and gives the VM up", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1], watchdog: false });
   const { uuid, written } = ha.writer;
   {
@@ -47,7 +50,7 @@ Deno.test("a host that thaws after the restart elsewhere ends its guest, and giv
   assert.deepEqual(await ha.runsOn(uuid), [2]);
 });
 
-Deno.test("the desired state follows a migration, a pause and a stop, also if the host is lost then", async () => {
+test("the desired state follows a migration, a pause and a stop, also if the host is lost then", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1, 1, 1] });
   const { cluster } = ha;
   const [moved = "", paused = "", stopped = ""] = ha.writers.map(({ uuid }) => uuid);
@@ -76,7 +79,7 @@ Deno.test("the desired state follows a migration, a pause and a stop, also if th
 });
 
 for (const point of ["restart.begun", "restart.registered"]) {
-  Deno.test(`a restart goes on after virtxd was killed at ${point}`, async () => {
+  test(`a restart goes on after virtxd was killed at ${point}`, async () => {
     await using ha = await HaLab.up({ hosts: 2, writers: [1] });
     await ha.haltAt(2, point);
     const before = await ha.writer.written.marker();

@@ -7,6 +7,7 @@ import { TestLab } from "../../../lab/support/test_lab.ts";
 import { esxiVmx, proxmoxConf, toEsxiDisk } from "../../../support/imports/originals.ts";
 import { installDebian, installGuestfs } from "../../support/foreign_debian.ts";
 import { finishCopy, uuidOf } from "../../support/live_imports.ts";
+import { inTurn } from "../../../support/walk_length.ts";
 
 const BOOT_MS = 12 * 60_000;
 const PROXMOX_DISK = "/vms/nas/images/100/vm-100-disk-0.raw";
@@ -29,10 +30,10 @@ Deno.test("Debian answers at its old address while its disk is still being copie
   const checksums = (): Promise<string> => desk.must("find /vms/nas -type f | sort | xargs cksum");
   const before = await checksums();
 
-  const guests = [
+  const guests = inTurn([
     { name: "db", address: addressOf(192), source: "/vms/ds/old/db --keep-nic-names" },
     { name: "mail", address: addressOf(118), source: "/vms/ds/old/100.conf --datastore nas=/vms/ds/old" },
-  ];
+  ]);
   for (const { name, address, source } of guests) {
     await t.step(source, async () => {
       const { code, stdout, stderr } = await desk.sh(`virtx vm import-ova ${source} ${FLAGS}`, 2 * BOOT_MS);
@@ -57,6 +58,7 @@ Deno.test("Debian answers at its old address while its disk is still being copie
 
   await t.step("the originals are unchanged, and no longer needed", async () => {
     assert.equal(await checksums(), before);
-    await desk.must("umount /vms/ds/old && virtx vm start db mail && virtx vm kill db mail --yes");
+    const names = guests.map(({ name }) => name).join(" ");
+    await desk.must(`umount /vms/ds/old && virtx vm start ${names} && virtx vm kill ${names} --yes`);
   });
 });

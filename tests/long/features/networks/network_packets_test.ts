@@ -6,16 +6,19 @@ import { silentProgress } from "../../../../scripts/progress.ts";
 import { dataPlaneSteps } from "../../../support/network/data_plane_steps.ts";
 import { paths } from "../../../support/network/paths.ts";
 import { network, port, privateMachine, WiredHosts } from "../../../support/network/wired_hosts.ts";
+import { testsInTurn } from "../../../support/walk_length.ts";
+
+const test = testsInTurn(3);
 
 // For DHCPv6. It is not among the lab's packages, because Debian unstable has dropped it.
 await ensureOnly(silentProgress, ["isc-dhcp-client"]);
 
-Deno.test("managed networks on this machine's kernel", async (t) => {
+test("managed networks on this machine's kernel", async (t) => {
   await using machine = await privateMachine();
   await dataPlaneSteps(t, await WiredHosts.on(machine));
 });
 
-Deno.test("managed networks on Debian's kernel, which has VLANs and tracks bridged connections", async (t) => {
+test("managed networks on Debian's kernel, which has VLANs and tracks bridged connections", async (t) => {
   await using guest = await KernelGuest.boot({ name: "switch", clockSlowdown: 4 });
   const hosts = await WiredHosts.on(guest);
 
@@ -45,7 +48,7 @@ Deno.test("managed networks on Debian's kernel, which has VLANs and tracks bridg
   await dataPlaneSteps(t, hosts);
 });
 
-Deno.test("a guest keeps its IPv6 address when its DHCPv6 identity changes", async () => {
+test("a guest keeps its IPv6 address when its DHCPv6 identity changes", async () => {
   await using machine = await privateMachine();
   const hosts = await WiredHosts.on(machine);
   const lan = network("lan", { subnet: "10.77.0.0/24", subnet6: "fd77::/64" });

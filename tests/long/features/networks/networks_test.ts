@@ -13,6 +13,9 @@ import { confinedAgent, setUpForNetworks } from "../../support/network_lab.ts";
 import { versionBefore } from "../../support/version_before.ts";
 import { NamespaceGuests } from "../../../lab/support/namespace_guests.ts";
 import { paths } from "../../../support/network/paths.ts";
+import { testsInTurn } from "../../../support/walk_length.ts";
+
+const test = testsInTurn(4);
 
 /** Configures a guest's NIC with nothing but what DHCP tells it. */
 async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
@@ -35,7 +38,7 @@ function connect(host: string, port: number): string {
   return `nc -w 3 ${host} ${port} -e true 2>/dev/null && echo open || echo closed`;
 }
 
-Deno.test("guests on a managed network, across two hosts", async (t) => {
+test("guests on a managed network, across two hosts", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, bare: true });
   await setUpForNetworks(lab);
   const cluster = LabCluster.running(lab),
@@ -145,7 +148,7 @@ Deno.test("guests on a managed network, across two hosts", async (t) => {
   });
 });
 
-Deno.test("HA restarts a VM with its address, rules and forward, on a host with a confined agent", async () => {
+test("HA restarts a VM with its address, rules and forward, on a host with a confined agent", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [], watchdog: false });
   await using _lost = await HostProcess.spawn(ha.host(2), ["virtxd", "--network-agent"], { log: "agent" });
   await using _confined = await confinedAgent(ha.host(1));
@@ -189,7 +192,7 @@ Deno.test("HA restarts a VM with its address, rules and forward, on a host with 
   await cli.shows("nft list ruleset", /dport 5432/);
 });
 
-Deno.test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
+test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
   const before = { executable: await versionBefore("db10169b") };
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab, before);
@@ -238,7 +241,7 @@ Deno.test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
   });
 });
 
-Deno.test("a host or agent of 0.3.0 never takes a deny rule for an allowing one", async () => {
+test("a host or agent of 0.3.0 never takes a deny rule for an allowing one", async () => {
   const before = { executable: await versionBefore("b9548cb0") };
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab, before);

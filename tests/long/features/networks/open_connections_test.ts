@@ -6,16 +6,19 @@ import { KernelGuest } from "../../../../scripts/kernel_guest/guest.ts";
 import { OpenSocket } from "../../../support/network/open_socket.ts";
 import { paths } from "../../../support/network/paths.ts";
 import { network, port, privateMachine, UUIDS, WiredHosts } from "../../../support/network/wired_hosts.ts";
+import { testsInTurn } from "../../../support/walk_length.ts";
+
+const test = testsInTurn(2);
 
 const CLIENT = "203.0.113.1";
 const CLIENT6 = "2001:db8:1::fe";
 
-Deno.test("open connections on this machine's kernel", async (t) => {
+test("open connections on this machine's kernel", async (t) => {
   await using machine = await privateMachine();
   await steps(t, await WiredHosts.on(machine));
 });
 
-Deno.test("open connections on Debian's kernel", async (t) => {
+test("open connections on Debian's kernel", async (t) => {
   await using guest = await KernelGuest.boot({ name: "switch", clockSlowdown: 4 });
   await steps(t, await WiredHosts.on(guest));
 });
