@@ -138,8 +138,9 @@ export class DefinitionChecker {
     const unlocked = await this.#unlocked(
       gainedDisks(def, old, plan).filter(({ isMade, field }) => !isMade && !flawed.has(field)),
     );
-    // The disks of a deleted VM are in the pool already. Only once it is back can they be moved off it.
-    const refused = isRestored ? aliased : [...aliased, ...unlocked];
+    // The disks of a deleted VM or a replica are in the pool already, and only a VM's can be moved off it.
+    const isInPool = isRestored || arrivesFrom !== undefined;
+    const refused = isInPool ? aliased : [...aliased, ...unlocked];
     const here = new Set(taken.map(({ field }) => field));
     // A wipe comes before the second check, and a refusal should name the VM that has the disk.
     const isPreliminary = isConfirmed && !this.#o.wipesLuns && obstacles.length + refused.length === 0;
@@ -173,7 +174,7 @@ export class DefinitionChecker {
       misnamed,
       warnings: [
         ...misnamed,
-        ...isRestored ? unlocked.map(({ field }) => ({ field, message: UNLOCKED_WARNING })) : [],
+        ...isInPool ? unlocked.map(({ field }) => ({ field, message: UNLOCKED_WARNING })) : [],
         ...this.#capacity(def, guestMiB),
         ...networks,
         ...isRestored || arrivesFrom ? [] : guestWarnings(def, old),

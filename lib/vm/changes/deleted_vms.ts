@@ -25,6 +25,7 @@ import { copyPath, isStateCopy, stateNames, statePartAt } from "../../storage/st
 import type { Trash } from "../../storage/trash.ts";
 import type { TrashEntry, TrashOwner } from "../../storage/trash_entries.ts";
 import type { RestoreTarget, TrashInfo } from "../../storage/trash_info.ts";
+import { whyLocksMiss } from "../leases/lease_plan.ts";
 import type { TrashUseCases, UndeleteOptions } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LinkedClones } from "../ownership/linked_clones.ts";
@@ -48,7 +49,7 @@ const HOUR_MS = 3_600_000;
 export interface DeletedVmsOptions extends UndeletionOptions {
   readonly hostUuid: string;
   readonly trash: Trash;
-  readonly storage: Pick<Storage, "disks" | "layers" | "states" | "tpm" | "trash" | "variables">;
+  readonly storage: Pick<Storage, "disks" | "layers" | "pools" | "states" | "tpm" | "trash" | "variables">;
   readonly updates: UndoOptions["updates"];
   readonly context: Renaming["context"];
   readonly inventory: Inventory;
@@ -177,6 +178,7 @@ export class DeletedVms implements TrashUseCases {
         const secretXml = uuid === info.vm ? await this.#secretOf(id, info.xml) : undefined;
         const xml = edited(info.xml);
         const others = await users(free, uuid);
+        const missedLocks = await whyLocksMiss(xml, storage.pools);
         let isGiven = false;
         const giveState = async () => {
           const kept = await this.#giveState(
@@ -194,6 +196,7 @@ export class DeletedVms implements TrashUseCases {
         const refusal = await define(uuid, xml, secretXml && edited(secretXml), free, giveState);
         if (refusal === undefined) {
           vm = uuid;
+          if (missedLocks) warnings.push(`${missedLocks}; move its disks with virtx vm move-disk`);
           for (const [path, user] of others) {
             warnings.push(
               `disk "${path}" is also in the definition of ${user}, which cannot start with it: remove it there`,
