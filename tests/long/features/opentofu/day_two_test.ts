@@ -5,7 +5,7 @@ import { Workspace } from "../../../support/opentofu.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying } from "../../../unit/cli/apply/support/applying.ts";
-import { versionBefore } from "../../support/version_before.ts";
+import { PREVIOUS_RELEASE, versionBefore } from "../../support/version_before.ts";
 
 const vm = (name: string, body: string, label = name): string =>
   `resource "virtx_vm" "${label}" {\n name = "${name}"\n memory { size = "64MiB" }\n ${body}\n}\n`;
@@ -321,9 +321,13 @@ Deno.test("a VM outlives its template, and a firewall group goes with its use", 
   assert.equal(await names("vm list"), "model test");
 });
 
-Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () => {
-  await using own = await site();
-  const { virtx, tofu, write } = own;
+/** Applies a configuration of every kind with the provider of a release. */
+async function applyWithRelease(
+  own: Awaited<ReturnType<typeof site>>,
+  commit: string,
+  ...more: string[]
+): Promise<void> {
+  const { tofu, write } = own;
   const named = (type: string, ...lines: string[]): string =>
     block(`resource "virtx_${type}" "x"`, 'name = "x"', ...lines);
   await write(
@@ -339,9 +343,9 @@ Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () =>
       `state = "stopped"\n disk { image = virtx_image.x.name }\n${DISK}${LAN}cloud_init { user = "me" }`,
     ),
     vm("db", 'preset = virtx_preset.x.name\n state = "running"'),
-    vm("typo", block("osdisk", 'size = "1MiB"', 'pool = "/vms/ds/fsat"')),
+    ...more,
   );
-  await tofu.must(`mkdir old && ln -s ${await versionBefore("425db95c")} old/virtx`);
+  await tofu.must(`mkdir old && ln -s ${await versionBefore(commit)} old/virtx`);
   await tofu.must("old/virtx --help"); // OpenTofu would not wait until it has unpacked itself
   // An executable only uses sockets below /run/virtxd.
   await own.signIn("old", "admin");
@@ -349,14 +353,43 @@ Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () =>
   await tofu.must(
     `${profile} VIRTX_API_SERVER=${own.daemon.url} VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve`,
   );
+}
+
+const UNREFRESHED_PLAN_IS_EMPTY = "tofu plan -refresh=false -detailed-exitcode";
+
+Deno.test(`a state of ${PREVIOUS_RELEASE.version} gives an empty plan, even without a refresh`, async () => {
+  await using own = await site();
+  await applyWithRelease(own, PREVIOUS_RELEASE.commit);
+  await own.tofu.must(UNREFRESHED_PLAN_IS_EMPTY);
+  await own.tofu.assertNoChanges();
+});
+
+Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () => {
+  await using own = await site();
+  const { virtx, tofu } = own;
+  // That release accepted a pool that does not exist.
+  await applyWithRelease(
+    own,
+    "425db95c",
+    vm("typo", block("osdisk", 'size = "1MiB"', 'pool = "/vms/ds/fsat"')),
+  );
   assert.equal((await tofu.state())["virtx_vm.web"].net[0].mac, null);
   await tofu.assertNoChanges();
-  // Without a refresh, OpenTofu plans an update in order to record that the new attribute is sensitive.
+  // OpenTofu itself plans an update while the state lacks the mark of a sensitive attribute, even a null one.
+  // A provider cannot add the mark to a state. Nothing else may differ, and nothing once a refresh is saved.
   const unrefreshed = await tofu.must("tofu plan -refresh=false -out=plan >&2 && tofu show -json plan");
-  for (const { address, change } of JSON.parse(unrefreshed).resource_changes) {
+  for (const { address, type, change } of JSON.parse(unrefreshed).resource_changes) {
+    const isVm = type === "virtx_vm";
+    assert.deepEqual(change.actions, [isVm ? "update" : "no-op"], address);
     assert.deepEqual(change.after, change.before, address);
-    assert.ok(change.actions[0] === "no-op" || change.after_sensitive.user_data, address);
+    assert.deepEqual(
+      change.after_sensitive,
+      { ...change.before_sensitive, ...isVm && { user_data: true } },
+      address,
+    );
   }
+  await tofu.must("tofu apply -refresh-only -auto-approve");
+  await tofu.must(UNREFRESHED_PLAN_IS_EMPTY);
   await virtx("vm kill db --yes");
   await virtx("vm update db --cpus 1");
   assert.deepEqual(await tofu.apply(), ["update virtx_vm.db"]);
