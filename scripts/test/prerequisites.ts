@@ -2,11 +2,12 @@
 import { CEPH_PACKAGES } from "../lab/ceph.ts";
 import { BROWSER_PACKAGES, ensureDemoPackages, FRESH_ROOT_PACKAGES } from "../packages.ts";
 import { BEYOND_DEMO } from "../packages/names.ts";
-import type { Progress } from "../progress.ts";
+import { print, type Progress } from "../progress.ts";
 import { asRoot } from "../root.ts";
 import type { Dependencies } from "./dependencies.ts";
 import { guestfsEnvironment } from "./guestfs.ts";
 import { keycloakArchive } from "./keycloak.ts";
+import { canGetTofu, tofuProgram } from "./opentofu.ts";
 import { secureBootTools } from "./secure_boot_tools.ts";
 
 /** The Debian packages that these test files need, beyond those of the demo. */
@@ -35,5 +36,9 @@ export async function installFor(
   // Browser tests have no network.
   if (files.includes("tests/long/page_weekly_cluster_test.ts")) await guestfsEnvironment();
   if (files.includes("tests/long/page_windows_test.ts")) await secureBootTools();
+  // Lab tests have no network either. If the installation fails, only that file is to fail, with the remedy.
+  if (files.includes("tests/lab/features/opentofu/tofu_test.ts") && await canGetTofu()) {
+    await tofuProgram().catch((error) => print(`${error.message}: ${error.cause}\n`));
+  }
   await asRoot([]); // sudo asks now, rather than when all is built
 }

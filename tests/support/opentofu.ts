@@ -1,11 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { type CommandOutput, must, run } from "../../scripts/command.ts";
-import { exists } from "../../scripts/files.ts";
-import { ROOT } from "../../scripts/paths.ts";
+import { type CommandOutput, run } from "../../scripts/command.ts";
+import { tofuProgram } from "../../scripts/test/opentofu.ts";
 import { VIRTXD } from "./program.ts";
-
-const VERSION = "1.11.5";
 
 export const REQUIRED_PROVIDERS = `terraform {
   required_providers {
@@ -13,20 +10,6 @@ export const REQUIRED_PROVIDERS = `terraform {
   }
 }
 `;
-
-/** The program in VIRTX_TEST_TOFU, which may be Terraform. Otherwise micromamba installs OpenTofu, once. */
-export async function tofuProgram(): Promise<string> {
-  const chosen = Deno.env.get("VIRTX_TEST_TOFU");
-  if (chosen) return chosen;
-  const prefix = `${ROOT}/.lab/cache/opentofu-${VERSION}`;
-  if (!await exists(`${prefix}/bin/tofu`)) {
-    const install = ["micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", `opentofu=${VERSION}`];
-    await must(install, { timeoutMs: 600_000 }).catch((cause) => {
-      throw new Error("Cannot install OpenTofu: install micromamba, or set VIRTX_TEST_TOFU", { cause });
-    });
-  }
-  return `${prefix}/bin/tofu`;
-}
 
 /** Terraform would otherwise ask its vendor for a newer version. */
 export const TOFU_ENV = {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CliHost } from "../../lab/support/cli_host.ts";
-import { REQUIRED_PROVIDERS, TOFU_ENV, tofuProgram, Workspace } from "../../support/opentofu.ts";
+import { REQUIRED_PROVIDERS, TOFU_ENV, Workspace } from "../../support/opentofu.ts";
+import { tofuProgram } from "../../../scripts/test/opentofu.ts";
 
 /** A working directory of OpenTofu on a host of the lab. */
 export async function workspaceOn(desk: CliHost): Promise<Workspace> {

@@ -13,7 +13,8 @@ import { untilJoined } from "../../../lab/support/leased_lab.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { fixture } from "../../../support/fixtures.ts";
-import { TOFU_ENV, tofuProgram, Workspace } from "../../../support/opentofu.ts";
+import { TOFU_ENV, Workspace } from "../../../support/opentofu.ts";
+import { tofuProgram } from "../../../../scripts/test/opentofu.ts";
 
 const EXAMPLE = /```hcl\n([^`]+)/.exec(fixture("../../lib/docs/reference/opentofu.md"))?.[1] ?? "";
 

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Real OpenTofu against the daemon on libvirt's test driver. example_test.ts has real guests. */
+/** Real OpenTofu against the daemon on libvirt's test driver. The long tests have real guests. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { readDefinition } from "../../../../lib/cli/definition/read.ts";
@@ -9,6 +9,17 @@ import { REQUIRED_PROVIDERS, Workspace } from "../../../support/opentofu.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying } from "../../../unit/cli/apply/support/applying.ts";
+import { canGetTofu } from "../../../../scripts/test/opentofu.ts";
+
+const isSkipped = !await canGetTofu();
+
+function test(name: string, fn: (t: Deno.TestContext) => Promise<void>): void {
+  Deno.test({
+    name: isSkipped ? `${name} (needs micromamba or VIRTX_TEST_TOFU)` : name,
+    ignore: isSkipped,
+    fn,
+  });
+}
 
 const vm = (name: string, more = "", label = name) => `
 resource "virtx_vm" "${label}" {
@@ -81,7 +92,7 @@ resource "virtx_snapshot_job" "hourly" {
   keep { last = 3 }
 }`;
 
-Deno.test("OpenTofu manages a site", async (t) => {
+test("OpenTofu manages a site", async (t) => {
   const step = dependentSteps(t);
   await using daemon = await SecuredDaemon.start();
   const { root } = daemon;
@@ -255,7 +266,7 @@ Deno.test("OpenTofu manages a site", async (t) => {
   });
 });
 
-Deno.test("what someone else makes under the same name is never taken", async () => {
+test("what someone else makes under the same name is never taken", async () => {
   await using daemon = await SecuredDaemon.start();
   const { virtx, names } = applying(daemon);
   const tofu = await Workspace.local(daemon.root.at("site"), `unix:${daemon.socket}`);
@@ -281,7 +292,7 @@ Deno.test("what someone else makes under the same name is never taken", async ()
   assert.equal(await tofu.must("ls .terraform/virtx"), "");
 });
 
-Deno.test("a token's scope holds for OpenTofu", async () => {
+test("a token's scope holds for OpenTofu", async () => {
   await using daemon = await SecuredDaemon.start();
   const { virtx, names, signIn } = applying(daemon);
   const token = await signIn("blue", "operator --custom team=blue --max-vms 1");
@@ -333,7 +344,7 @@ Deno.test("a token's scope holds for OpenTofu", async () => {
   assert.equal(await names("vm list"), "test");
 });
 
-Deno.test("the next run finishes one that was killed", async () => {
+test("the next run finishes one that was killed", async () => {
   await using daemon = await SecuredDaemon.start();
   const { virtx, names } = applying(daemon);
   using client = Deno.createHttpClient({ proxy: { transport: "unix", path: daemon.socket } });
