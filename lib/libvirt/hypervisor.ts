@@ -183,8 +183,8 @@ export class Hypervisor implements AsyncDisposable {
     this.backups = new GuestBackups(scheduler);
     this.screens = new Screens(scheduler);
     const areSecured = () => identity() !== undefined;
-    this.migrations = new MigrationJobs({ scheduler, nameOf, areSecured });
     this.remotes = new Remotes({ runtime, link, scheduler, identity });
+    this.migrations = new MigrationJobs({ scheduler, remotes: this.remotes, nameOf, areSecured });
   }
 
   /**

@@ -213,11 +213,25 @@ const DEFECTS = {
     engine: "libvirt",
     summary: "A live migration on shared storage fails if a disk has a backing file and a new bitmap",
     versions: [{ from: "12.1" }],
-    versionNote: "It was seen on 12.8.",
+    versionNote: "It was seen on 12.8. RHEL 9.8 has backported the cause to 11.10.",
     consequence: 'After each backup, the first migration fails at the handover with "Bitmap already ' +
-      'exists". The guest stays on the source.',
-    handling: "virtxd keeps libvirt from sending a bitmap that the target also reads from the image.",
+      'exists". The guest stays on the source, unless post-copy has begun.',
+    handling:
+      "On every version, virtxd hides the bitmaps of such disks from libvirt, so that they only move " +
+      "in the image. That takes QMP commands, so libvirt calls the source's QEMU tainted.",
     references: ["caused by a4f610ff"],
+  },
+  qemu_unstored_bitmaps: {
+    engine: "QEMU",
+    summary: "After an aborted migration, QEMU no longer stores the bitmaps that it had begun to send",
+    versions: [{}],
+    versionNote: "libvirt sends bitmaps with copied disks, and from 12.1 also on shared storage.",
+    consequence: "A bitmap is lost at the next stop. If a snapshot was taken before that, its later part " +
+      "looks complete, and an incremental backup would miss writes.",
+    handling:
+      "After a failed live migration, virtxd recreates those bitmaps with their content. That takes " +
+      "QMP commands, so libvirt calls the guest tainted until it stops or migrates.",
+    references: [],
   },
   libvirt_offline_migration: {
     engine: "libvirt",
@@ -226,7 +240,8 @@ const DEFECTS = {
     versionNote:
       "Builds of older versions with the same commit are reported to fail too, such as RHEL 9.8's.",
     consequence: "libvirt cannot move a VM that is off. The VM stays on the source.",
-    handling: "virtxd moves the definition without libvirt's offline migration.",
+    handling: "If libvirt fails that way, virtxd defines the VM on the target and then undefines it on the " +
+      "source. The target's `migrate` hook does not run then.",
     references: ["issue 865", "caused by a4f610ff", "fixed by 59fde80f"],
   },
   libvirt_postcopy_resume: {

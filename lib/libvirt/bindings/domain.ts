@@ -646,7 +646,8 @@ async function translated(connection: Connection, xml: string): Promise<string> 
   return toLibvirt(xml, guestXml ?? "");
 }
 
-async function defineWith(connection: Connection, xml: string, flags: number): Promise<Domain> {
+/** virDomainDefineXMLFlags */
+export async function defineWith(connection: Connection, xml: string, flags: number): Promise<Domain> {
   const definition = cString(await translated(connection, xml));
   return new Domain(
     connection,

@@ -515,6 +515,15 @@ const SYMBOLS = {
   // int virStreamFree(virStreamPtr st);
   virStreamFree: { parameters: ["pointer"], result: "i32" },
 
+  // int virDomainQemuMonitorCommand(virDomainPtr domain, const char *cmd, char **result, unsigned int flags);
+  // of libvirt-qemu.so.0
+  virDomainQemuMonitorCommand: {
+    parameters: ["pointer", "buffer", "buffer", "u32"],
+    result: "i32",
+    nonblocking: true,
+    optional: true,
+  },
+
   // These are of GLib, which libvirt brings along (glib/gmain.h).
   // GMainLoop *g_main_loop_new(GMainContext *context, gboolean is_running);
   g_main_loop_new: { parameters: ["pointer", "i32"], result: "pointer" },
@@ -559,7 +568,7 @@ export function loadLibvirt(paths: readonly string[] = LIBVIRT_PATHS): LibvirtLi
   const failures: string[] = [];
   for (const path of paths) {
     try {
-      return Deno.dlopen(path, SYMBOLS);
+      return withQemuFunctions(path) ?? Deno.dlopen(path, SYMBOLS);
     } catch (error) {
       failures.push(errorMessage(error));
     }
@@ -568,4 +577,16 @@ export function loadLibvirt(paths: readonly string[] = LIBVIRT_PATHS): LibvirtLi
     "unavailable",
     `Cannot load libvirt's client library (Debian: package libvirt0): ${failures.join("; ")}`,
   );
+}
+
+/**
+ * libvirt-qemu.so.0 brings libvirt.so.0 along. It cannot be loaded on demand: after an upgrade of the
+ * package, it would not fit the libvirt that this process has.
+ */
+function withQemuFunctions(path: string): LibvirtLibrary | undefined {
+  try {
+    return Deno.dlopen(path.replace(/libvirt\.so\.0$/, "libvirt-qemu.so.0"), SYMBOLS);
+  } catch {
+    return undefined;
+  }
 }

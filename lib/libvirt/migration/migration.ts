@@ -9,6 +9,7 @@ import type { Domain } from "../bindings/domain.ts";
 import type { TypedParameter } from "../bindings/typed_params_encode.ts";
 import { remoteUri } from "../calls/uri.ts";
 import { formerPathsIn, withFormerPaths } from "../../domain_xml/former_paths.ts";
+import { hideBitmaps } from "./bitmaps.ts";
 
 /** Where and how to migrate a domain. */
 export interface MigrationOptions {
@@ -71,6 +72,8 @@ export interface MigrationControl {
   readonly signal: AbortSignal | undefined;
   /** Calls virDomainAbortJob on another connection. It throws if there is no job (yet). */
   readonly abort: () => Promise<void>;
+  /** Defines the domain in the target's libvirt. Returns false if that has it already. */
+  readonly defineAtTarget: (xml: string) => Promise<boolean>;
 }
 
 /** The pause between two attempts to abort. A migration can only be aborted some time after its start. */
@@ -78,7 +81,8 @@ const ABORT_RETRY_MS = 100;
 
 /**
  * Migrates a domain and waits for the end, however long it takes. The signal aborts the migration, unless it
- * is too late: in post-copy and at the very end, it completes.
+ * is too late: in post-copy and at the very end, it completes. The caller removes a definition that is still
+ * here afterwards, and calls restoreBitmaps for a guest that has stayed.
  *
  * @throws VirtxError
  * - `refused`: it failed, and the guest is here as before. Only if the link failed in the last moment, the
@@ -95,10 +99,13 @@ export async function migrate(
 ): Promise<MigrationOutcome> {
   await check(domain, asked);
   const options = { ...asked, isTransient: !await domain.isPersistent() };
+  const { live } = options;
+  if (live && !live.resumePostCopy) await hideBitmaps(domain, live.copiedDisks ?? []);
+  const parameters = [...migrationParameters(options), ...await rewritten(domain, options)];
   if (control.signal?.aborted) return "aborted";
   const moving = domain.migrate(
     remoteUri(options.address, control.secured),
-    [...migrationParameters(options), ...await rewritten(domain, options)],
+    parameters,
     migrationFlags(options, control.secured),
   );
   const abort = () => inBackground(abortUntilSettled(moving, control.abort));
@@ -107,7 +114,15 @@ export async function migrate(
     await moving;
     return "completed";
   } catch (error) {
-    if (error instanceof VirtxError && error.libvirt?.code === ErrorCode.operationAborted) return "aborted";
+    const code = error instanceof VirtxError ? error.libvirt?.code : undefined;
+    if (code === ErrorCode.operationAborted) return "aborted";
+    // Some builds of libvirt ask the missing QEMU for its bitmaps, and so fail every offline migration. Their
+    // message may be translated. Other causes with this code, such as a name that is taken, fail here too.
+    if (live === undefined && code === ErrorCode.operationFailed) {
+      if (control.signal?.aborted) return "aborted";
+      await check(domain, options);
+      if (await control.defineAtTarget(await xmlForTarget(domain, false, options))) return "completed";
+    }
     throw error;
   } finally {
     control.signal?.removeEventListener("abort", abort);
@@ -160,19 +175,21 @@ export function migrationParameters(
 }
 
 /** The documents for the target. They have passwords, and are read last so that they have all metadata. */
-async function rewritten(domain: Domain, { live, rewrite }: MigrationOptions): Promise<TypedParameter[]> {
-  if (rewrite === undefined) return [];
-  const forTarget = async (live: boolean): Promise<string> => {
-    const xml = await domain.migratableXml({ live });
-    return rewrite(formerPathsIn(xml).length > 0 ? withFormerPaths(xml, []) : xml);
-  };
-  const definition = await forTarget(false);
+async function rewritten(domain: Domain, options: MigrationOptions): Promise<TypedParameter[]> {
+  if (options.rewrite === undefined) return [];
+  const definition = await xmlForTarget(domain, false, options);
   // Without a guest, libvirt skips the phase that carries persistent_xml.
-  if (live === undefined) return text("destination_xml", definition);
+  if (options.live === undefined) return text("destination_xml", definition);
   return [
-    ...text("destination_xml", await forTarget(true)),
+    ...text("destination_xml", await xmlForTarget(domain, true, options)),
     ...text("persistent_xml", definition),
   ];
+}
+
+async function xmlForTarget(domain: Domain, live: boolean, { rewrite }: MigrationOptions): Promise<string> {
+  const xml = await domain.migratableXml({ live });
+  if (rewrite === undefined) return xml;
+  return rewrite(formerPathsIn(xml).length > 0 ? withFormerPaths(xml, []) : xml);
 }
 
 function text(name: string, value: string | undefined): TypedParameter[] {

@@ -4,10 +4,13 @@ import type { DomainJob } from "../bindings/job.ts";
 import { migrate, type MigrationOptions, type MigrationOutcome } from "./migration.ts";
 import type { Scheduler } from "../calls/scheduler.ts";
 import { remoteUri } from "../calls/uri.ts";
+import { restoreBitmaps } from "./bitmaps.ts";
+import type { Remotes } from "./remotes.ts";
 
 /** Options of {@link MigrationJobs}. */
 export interface MigrationJobsOptions {
   readonly scheduler: Scheduler;
+  readonly remotes: Pick<Remotes, "ask">;
   /** The name of a domain for people. */
   readonly nameOf: (uuid: string) => string;
   /** Whether this host and the targets prove by certificates who they are. */
@@ -32,9 +35,11 @@ export class MigrationJobs {
    * {@link migrate} for the state of the domain if this throws.
    */
   async run(uuid: string, options: MigrationOptions, signal?: AbortSignal): Promise<MigrationOutcome> {
-    const { scheduler, nameOf } = this.#o;
+    const { scheduler, remotes, nameOf } = this.#o;
     const secured = this.#o.areSecured();
-    const control = { secured, signal, abort: () => this.abort(uuid) };
+    const defineAtTarget = (xml: string): Promise<boolean> =>
+      remotes.ask(options.address, (libvirt) => libvirt.defineNew(uuid, xml));
+    const control = { secured, signal, abort: () => this.abort(uuid), defineAtTarget };
     const what = `migrate ${nameOf(uuid)} to ${remoteUri(options.address, secured)}`;
     let begun = false;
     try {
@@ -49,6 +54,11 @@ export class MigrationJobs {
       if (signal?.aborted && !begun) return "aborted";
       throw error;
     }
+  }
+
+  /** Repairs the dirty bitmaps of a guest that has stayed here after a live migration. May be repeated. */
+  restoreBitmaps(uuid: string): Promise<void> {
+    return this.#o.scheduler.change("restore the bitmaps of", uuid, restoreBitmaps);
   }
 
   /** Aborts a migration. Resolves when libvirt has accepted the request, not when the migration has ended. */

@@ -5,6 +5,7 @@ import type { Connection } from "../bindings/connection.ts";
 import { compareCpu, type CpuComparison } from "../bindings/cpu.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import {
+  defineWith,
   type Domain,
   type KnownDomain,
   knownDomains,
@@ -88,6 +89,15 @@ export class RemoteLibvirt {
 
   destroy(uuid: string, o: { graceful: boolean }): Promise<void> {
     return this.#askDomain("destroy", uuid, (domain) => domain.destroy(o.graceful), END_MS);
+  }
+
+  /** Defines a domain as an offline migration would. Returns false if libvirt has one with this UUID. */
+  async defineNew(uuid: string, xml: string): Promise<boolean> {
+    if ((await this.domains()).some((known) => known.uuid === uuid)) return false;
+    await this.#ask(`define domain ${uuid} there`, async (connection) => {
+      using _domain = await defineWith(connection, xml, 0);
+    }, END_MS);
+    return true;
   }
 
   async undefine(uuid: string, o: UndefineOptions = {}): Promise<void> {

@@ -23,7 +23,7 @@ import { discardOriginals } from "./disk_copies.ts";
 import { domainStatus } from "./domain_status.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { migrationOf, type MigrationRun, type MigrationRuns } from "./migration_run.ts";
-import { type Settlement, settlementOf } from "./migration_settlement.ts";
+import { isLive, type Settlement, settlementOf } from "./migration_settlement.ts";
 
 /** Dependencies of {@link MigrationSettler}. */
 export interface MigrationSettlerOptions {
@@ -201,6 +201,11 @@ export class MigrationSettler {
       await this.#faultPoint("resumed");
     }
     if (!run.hasStayed) {
+      if (isLive(run.record)) {
+        // A failure must not block the VM. Its usual cost is one full backup.
+        await hypervisor.migrations.restoreBitmaps(vm)
+          .catch(unlessDefect(this.#o.log, "cannot restore the bitmaps of a VM that has stayed", { vm }));
+      }
       const reason = run.failure ?? (run.cancelled ? "aborted on request" : "interrupted");
       const isPersistent = await hypervisor.isPersistent(vm).catch(ignoreNotFound);
       await operationLog.end("VmMigrate", vm, run.info.ts, reason);

@@ -29,7 +29,7 @@ export interface MixedPeersOptions {
 }
 
 /** The calls that are made to another host's libvirt. */
-export type AskedHost = Omit<RemoteLibvirt, "abortJob">;
+export type AskedHost = Omit<RemoteLibvirt, "abortJob" | "defineNew">;
 
 /**
  * The other hosts, some of which run the prototype. The prototype answers no questions about migrations, but
