@@ -144,13 +144,17 @@ function parseCpu(cpu: XmlElement | undefined, total: number, asked: string | un
 }
 
 /**
- * libvirt omits the firmware attribute from migratable XML. There a pflash loader or its variables indicate
- * UEFI, and `<bios>` indicates BIOS (domain-xml.md). aarch64 machines only have UEFI.
+ * libvirt omits the firmware attribute from migratable XML. There a pflash loader or variables indicate UEFI,
+ * and `<bios>` indicates BIOS (domain-xml.md). Of a ROM, only its name tells. aarch64 only has UEFI.
  */
-function parseFirmware(os: XmlElement | undefined): Firmware {
+export function parseFirmware(os: XmlElement | undefined): Firmware {
   const chosen = attribute(os, "firmware");
   if (chosen !== undefined) return chosen === "efi" ? Firmware.uefi : Firmware.bios;
-  if (attribute(child(os, "loader"), "type") === "pflash" || child(os, "nvram")) return Firmware.uefi;
+  const loader = child(os, "loader");
+  if (attribute(loader, "type") === "pflash" || child(os, "nvram") || child(os, "varstore")) {
+    return Firmware.uefi;
+  }
+  if (/(ovmf|edk2|efi)[^/]*$/i.test(trimmedText(loader))) return Firmware.uefi;
   if (child(os, "bios")) return Firmware.bios;
   return attribute(child(os, "type"), "arch") === "aarch64" ? Firmware.uefi : Firmware.bios;
 }

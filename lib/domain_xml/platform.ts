@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { normalize } from "node:path/posix";
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { attribute, child, children, descend, trimmedText, type XmlElement } from "./xml/element.ts";
 import { migrationBlockers } from "./migration_blockers.ts";
@@ -9,6 +10,7 @@ import { sourcePath } from "./parse_devices.ts";
 import { readXml } from "./xml/read.ts";
 import type { PoolVolume } from "./writable_disks.ts";
 import { isBelow, SHARED_ROOT } from "../model/paths.ts";
+import { unknownFiles } from "./unknown_files.ts";
 import { markupOf } from "./xml/scan.ts";
 
 /** The parts of a domain's XML that decide on which hosts it can run. */
@@ -69,6 +71,7 @@ export function parsePlatform(xml: string): Platform {
     bound: boundParts(domain),
     unmovable: [
       ...unmovableDevices(child(domain, "devices")),
+      ...unmovableVarstore(descend(domain, "os", "varstore")),
       ...migrationBlockers(domain).map((part) => `${part}; stop the VM and migrate it cold`),
     ],
     local: localState(child(domain, "devices")),
@@ -136,7 +139,25 @@ function boundParts(domain: XmlElement): readonly string[] {
     ...files.filter((path) => path !== "" && !isBelow(path, SHARED_ROOT)).map((path) =>
       `the file ${path} of this host; put it below ${SHARED_ROOT} first`
     ),
+    ...unknownFileTies(domain),
   ];
+}
+
+/** The files of this host that unknown elements name, in words. Other hosts see those on shared storage. */
+export function unknownFileTies(domain: XmlElement): readonly string[] {
+  return unknownFiles(domain).filter(({ path }) => !isBelow(normalize(path), SHARED_ROOT)).map((
+    { element, path },
+  ) =>
+    `the file ${path} of this host in <${element}>, which virtxd cannot take along; ` +
+    `put the file below ${SHARED_ROOT} or remove the element first (virsh edit)`
+  );
+}
+
+/** The guest's memory has the variables, but the target's libvirt needs a file to start with. */
+function unmovableVarstore(varstore: XmlElement | undefined): readonly string[] {
+  const path = attribute(varstore, "path");
+  if (path === undefined || isBelow(path, SHARED_ROOT) || attribute(varstore, "template")) return [];
+  return [`UEFI variables in ${path} of this host, without a template; stop the VM and migrate it cold`];
 }
 
 /** The devices of a kind that other tools have added. Other hosts may have the same mappings. */

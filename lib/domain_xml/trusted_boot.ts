@@ -30,7 +30,9 @@ export function hasSecureBoot(os: XmlElement | undefined): boolean {
     attribute(one, "name") === "enrolled-keys"
   );
   if (keys !== undefined) return attribute(keys, "enabled") === "yes";
-  return /[.-](ms|secboot)[.-]/.test(attribute(child(os, "nvram"), "template") ?? "");
+  return /[.-](ms|secboot)[.-]/.test(
+    attribute(child(os, "nvram") ?? child(os, "varstore"), "template") ?? "",
+  );
 }
 
 /**

@@ -30,13 +30,19 @@ export function seedPath(uuid: string): string {
 /** Where libvirt keeps UEFI variables by default: on the host itself. */
 export const LOCAL_VARIABLES_ROOT = "/var/lib/libvirt/qemu/nvram";
 
+/** The same for the variables of a `<varstore>`, which libvirt has since 12.1. */
+export const LOCAL_VARSTORE_ROOT = "/var/lib/libvirt/qemu/varstore";
+
+/** Both directories. */
+export const LOCAL_VARIABLES_ROOTS: readonly string[] = [LOCAL_VARIABLES_ROOT, LOCAL_VARSTORE_ROOT];
+
 /**
  * Where virtxd puts the UEFI variables of the VMs that it creates: beside the images, so that they can be
  * deleted and restored in the same way.
  */
 export const VARIABLES_ROOT = "/vms/ds/nvram";
 
-/** The path of a VM's UEFI variables. */
+/** The path of a VM's UEFI variables, whether they are a flash image or the JSON of a `<varstore>`. */
 export function variablesPath(uuid: string): string {
   return `${VARIABLES_ROOT}/${uuid}.fd`;
 }

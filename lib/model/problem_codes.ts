@@ -18,6 +18,7 @@ export const PROBLEM_CODES = {
     "Correct its selector with virtx backup job set, or disable or delete the job",
   ],
   backup_late: ["warning", "See virtx operation list for what holds it up"],
+  backup_partial: ["warning", "Back the file up by other means, or remove its element with virsh edit"],
   backup_suspect: ["warning", "Delete the suspect backups, or let them expire"],
   backup_target_failed: ["critical", "Fix the cause, then run virtx backup target check"],
   backup_target_shared: ["info", "If their cluster is gone, run virtx backup target adopt"],

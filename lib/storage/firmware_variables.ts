@@ -1,12 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import type { FaultHook } from "../std/fault.ts";
-import { IMAGES_ROOT, isBelow, LOCAL_VARIABLES_ROOT, VARIABLES_ROOT, variablesPath } from "../model/paths.ts";
+import {
+  IMAGES_ROOT,
+  isBelow,
+  LOCAL_VARIABLES_ROOTS,
+  VARIABLES_ROOT,
+  variablesPath,
+} from "../model/paths.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import type { Files } from "../posix/files.ts";
 import { LocalFiles } from "../posix/local_files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
+import { delay } from "../std/delay.ts";
+import { isJsonStore, readJsonStore } from "./uefi/json_store.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 
 /** Twice the size of the largest variables file of a firmware (aarch64). */
@@ -18,6 +26,9 @@ export const VARIABLES_MAX_BYTES = 128 << 20;
 const HEAD_BYTES = 64, SIGNATURE = "_FVH", SIGNATURE_AT = 40;
 /** The signature of qcow2. */
 const QCOW2 = "QFI\xfb";
+/** How often, and at which interval, a varstore is read while QEMU rewrites it. */
+const READ_ATTEMPTS = 5;
+const REREAD_MS = 50;
 
 /**
  * UEFI variables of VMs on the shared storage: /vms/ds/nvram/<vm uuid>.fd, where every host finds them.
@@ -50,7 +61,7 @@ export class FirmwareVariables {
    * because the VM has never run.
    */
   async objection(path: string): Promise<string | undefined> {
-    if (!isBelow(path, LOCAL_VARIABLES_ROOT) || path.includes("/../")) {
+    if (!isInLibvirtsPlace(path) || path.includes("/../")) {
       return `UEFI variables at ${path}, which is neither on shared storage nor where libvirt keeps them; ` +
         "move them below /vms first (virsh edit)";
     }
@@ -99,11 +110,15 @@ export class FirmwareVariables {
    * The variables in a file of this host or of the storage. Undefined if there are none that can be copied.
    */
   async read(path: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    const content = isBelow(path, IMAGES_ROOT)
-      ? await this.#tree.files.read(this.#tree.at(nameBelowRoot(path)), VARIABLES_MAX_BYTES)
-      : await this.objection(path)
-      ? undefined
-      : await this.#local.read(path, VARIABLES_MAX_BYTES);
+    const content = await readSettled(async () => {
+      if (isBelow(path, IMAGES_ROOT)) {
+        return await this.#tree.files.read(this.#tree.at(nameBelowRoot(path)), VARIABLES_MAX_BYTES);
+      }
+      if (!await this.objection(path)) return await this.#local.read(path, VARIABLES_MAX_BYTES);
+      return isInLibvirtsPlace(path) && (await this.#local.lstat(path))?.size === 0
+        ? new Uint8Array()
+        : undefined;
+    });
     return content && isVariables(content.subarray(0, HEAD_BYTES)) ? content : undefined;
   }
 
@@ -111,8 +126,18 @@ export class FirmwareVariables {
   async readOwn(vm: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
     return await onStorage(
       `Cannot read ${variablesPath(vm)}`,
-      () => this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES),
+      () => readSettled(() => this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES)),
     );
+  }
+
+  /** The form of the VM's file on the shared storage. Undefined if there is none. */
+  async formOf(vm: string): Promise<"varstore" | "flash" | undefined> {
+    const file = this.#tree.at(nameBelowRoot(variablesPath(vm)));
+    return await onStorage(`Cannot read ${variablesPath(vm)}`, async () => {
+      if (!(await this.#tree.files.lstat(file))?.isFile) return undefined;
+      const head = await this.#tree.files.readStart(file, HEAD_BYTES);
+      return isJsonStore(head) ? "varstore" : isVariables(head) ? "flash" : undefined;
+    });
   }
 
   /** Replaces that file. Without content, the VM gets new variables at its next start. */
@@ -137,19 +162,19 @@ export class FirmwareVariables {
   /** Whether a file of this host or of the storage is known not to exist. */
   async isMissing(path: string): Promise<boolean> {
     if (isBelow(path, IMAGES_ROOT)) return !await this.#tree.files.lstat(this.#tree.at(nameBelowRoot(path)));
-    return isBelow(path, LOCAL_VARIABLES_ROOT) && !await this.#local.lstat(path);
+    return isInLibvirtsPlace(path) && !await this.#local.lstat(path);
   }
 
   /** Writes the VM's variables to a new file with this real path, if it has any on the shared storage. */
   async keep(vm: string, file: string): Promise<void> {
-    const content = await this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES);
+    const content = await readSettled(() => this.#shared.read(fileName(vm), VARIABLES_MAX_BYTES));
     if (content !== undefined) await this.#tree.files.write(file, content, FILE_MODE);
   }
 
   /** Replaces the VM's variables by those in the file with this real path, if there is one. */
   async restore(vm: string, file: string): Promise<void> {
     await onStorage(`Cannot copy UEFI variables ${file}`, async () => {
-      const content = await this.#tree.files.read(file, VARIABLES_MAX_BYTES);
+      const content = await readSettled(() => this.#tree.files.read(file, VARIABLES_MAX_BYTES));
       if (content === undefined) return;
       requireVariables(content);
       await this.#shared.write(fileName(vm), () => content, FILE_MODE);
@@ -186,15 +211,31 @@ function fileName(vm: string): string {
   return splitName(nameBelowRoot(variablesPath(vm))).base;
 }
 
+function isInLibvirtsPlace(path: string): boolean {
+  return LOCAL_VARIABLES_ROOTS.some((root) => isBelow(path, root));
+}
+
+/** QEMU truncates and rewrites a varstore at each change, so a reader may find it empty or incomplete. */
+async function readSettled(
+  read: () => Promise<Uint8Array<ArrayBuffer> | undefined>,
+): Promise<Uint8Array<ArrayBuffer> | undefined> {
+  for (let attempt = 1;; attempt++) {
+    const content = await read();
+    const isTorn = content && (content.length === 0 || isJsonStore(content) && !readJsonStore(content));
+    if (!isTorn || attempt === READ_ATTEMPTS) return content;
+    await delay(REREAD_MS);
+  }
+}
+
 /** @throws VirtxError conflict: the content of a file is not UEFI variables */
 export function requireVariables(content: Uint8Array): void {
   if (isVariables(content.subarray(0, HEAD_BYTES))) return;
   throw new VirtxError("conflict", "the file is not a firmware volume");
 }
 
-/** Whether it is a firmware volume, raw or in qcow2. Some templates are raw and blank. */
+/** Whether it is a varstore, or a firmware volume, raw or in qcow2. Some templates are raw and blank. */
 function isVariables(head: Uint8Array): boolean {
   const text = String.fromCharCode(...head);
-  return text.startsWith(QCOW2) || text.startsWith(SIGNATURE, SIGNATURE_AT) ||
+  return isJsonStore(head) || text.startsWith(QCOW2) || text.startsWith(SIGNATURE, SIGNATURE_AT) ||
     (head.length === HEAD_BYTES && head.every((byte) => byte === 0 || byte === 0xff));
 }

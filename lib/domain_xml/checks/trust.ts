@@ -2,7 +2,7 @@
 import {
   IMAGES_ROOT,
   isBelow,
-  LOCAL_VARIABLES_ROOT,
+  LOCAL_VARIABLES_ROOTS,
   serialLogPath,
   SHARED_ROOT,
   VARIABLES_ROOT,
@@ -82,10 +82,12 @@ const FIRMWARE_ROOTS = [
   "/usr/share/OVMF",
   "/usr/share/AAVMF",
   "/usr/share/edk2",
+  "/usr/share/ovmf",
   "/usr/share/qemu",
+  "/usr/share/qemu-efi-aarch64",
   "/usr/share/seabios",
 ];
-const VARIABLES_ROOTS = [VARIABLES_ROOT, LOCAL_VARIABLES_ROOT];
+const VARIABLES_ROOTS = [VARIABLES_ROOT, ...LOCAL_VARIABLES_ROOTS];
 const RANDOM = ["/dev/urandom", "/dev/random"];
 
 function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Reach): Generator<string> {
@@ -157,7 +159,9 @@ function isAllowed(
   if (of.name === "emulator") return reach.emulators.includes(path);
   if (of.name === "loader" || key === "template") return FIRMWARE_ROOTS.some((root) => isBelow(path, root));
   const within = [...ancestors, of].map(({ name }) => name);
-  if (within.includes("nvram")) return VARIABLES_ROOTS.some((root) => isBelow(path, root));
+  if (within.includes("nvram") || of.name === "varstore") {
+    return VARIABLES_ROOTS.some((root) => isBelow(path, root));
+  }
   if (within.includes("rng")) return RANDOM.includes(path);
   if (within.includes("lease")) return isBelow(path, `${SHARED_ROOT}/lock`);
   if (!within.includes("disk")) return isTerminal(path, of, ancestors);

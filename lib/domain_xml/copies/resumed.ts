@@ -4,6 +4,7 @@ import { VirtxError } from "../../model/error.ts";
 import { networkOf } from "../../model/network.ts";
 import { targetOf } from "../devices/disks.ts";
 import { fileIn, rootElement } from "../devices/layers.ts";
+import { parseFirmware } from "../parse.ts";
 import { parseInterface } from "../parse_devices.ts";
 import { isSeed } from "../seed.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
@@ -27,9 +28,11 @@ export function resumedXml(
   const document = XmlDocument.parse(saved, "domain");
   const then = document.root;
   const now = XmlDocument.parse(definition, "domain").root;
-  if (isUefi(then) !== isUefi(now)) throw new VirtxError("conflict", "it had another firmware then");
+  if (!hasSameFirmware(then.child("os"), now.child("os"))) {
+    throw new VirtxError("conflict", "it had another firmware then");
+  }
   replace(then, now, "title", "description", "metadata");
-  replace(then.child("os"), now.child("os"), "nvram");
+  replace(then.child("os"), now.child("os"), "nvram", "varstore");
   replace(then.child("devices"), now.child("devices"), "lease");
   for (const disk of disksIn(then)) attachDisk(disk, disksIn(now), pathNow);
   for (const nic of nicsIn(then)) connectNic(nic, nicsIn(now));
@@ -81,7 +84,6 @@ function nicsIn(domain: XmlNode): readonly XmlNode[] {
   return domain.child("devices")?.children.filter(({ name }) => name === "interface") ?? [];
 }
 
-function isUefi(domain: XmlElement): boolean {
-  const os = child(domain, "os");
-  return attribute(os, "firmware") === "efi" || attribute(child(os, "loader"), "type") === "pflash";
+function hasSameFirmware(one: XmlElement | undefined, other: XmlElement | undefined): boolean {
+  return parseFirmware(one) === parseFirmware(other) && !child(one, "varstore") === !child(other, "varstore");
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isBelow, LOCAL_VARIABLES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import { isBelow, LOCAL_VARIABLES_ROOT, LOCAL_VARSTORE_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import { XmlDocument } from "../xml/document.ts";
-import { attribute, child, element, trimmedText, type XmlElement } from "../xml/element.ts";
+import { attribute, child, descend, element, trimmedText, type XmlElement } from "../xml/element.ts";
 import { readXml } from "../xml/read.ts";
 
 /**
@@ -26,25 +26,43 @@ export function warnOfLocalVariables(xml: string, to?: { warn(text: string): voi
   to?.warn("its UEFI variables are left out, because only its host has them; virtx vm modernize moves them");
 }
 
+/** Whether a domain keeps its UEFI variables in the JSON file of a `<varstore>`, instead of a flash image. */
+export function hasVarstore(xml: string): boolean {
+  return xml.includes("<varstore") && descend(readXml(xml, "domain", "kept"), "os", "varstore") !== undefined;
+}
+
 /** Like {@link variablesFile}, for a parsed document. */
 function variablesFileOf(domain: XmlElement): string | undefined {
   const os = child(domain, "os");
-  const loader = child(os, "loader");
-  const isFlash = attribute(os, "firmware") === "efi" || attribute(loader, "type") === "pflash";
+  const name = trimmedText(child(domain, "name"));
+  const varstore = child(os, "varstore");
+  if (varstore !== undefined) return attribute(varstore, "path") ?? `${LOCAL_VARSTORE_ROOT}/${name}.json`;
   const nvram = child(os, "nvram");
-  if ((!isFlash && !nvram) || attribute(loader, "stateless") === "yes") return undefined;
+  if (attribute(child(os, "loader"), "stateless") === "yes") return undefined;
+  if (nvram === undefined && !impliesNvram(os)) return undefined;
   const source = child(nvram, "source");
   if (source !== undefined) return attribute(source, "file");
-  return trimmedText(nvram) || `${LOCAL_VARIABLES_ROOT}/${trimmedText(child(domain, "name"))}_VARS.fd`;
+  return trimmedText(nvram) || `${LOCAL_VARIABLES_ROOT}/${name}_VARS.fd`;
+}
+
+/** Whether libvirt adds an `<nvram>` at the start. A ROM has no variables; a writable flash has its own. */
+function impliesNvram(os: XmlElement | undefined): boolean {
+  const loader = child(os, "loader");
+  const type = attribute(loader, "type");
+  if (type === "pflash") return attribute(loader, "readonly") !== "no";
+  const isChosen = type !== undefined || trimmedText(loader) !== "";
+  return !isChosen && attribute(os, "firmware") === "efi";
 }
 
 /** Returns the definition with its UEFI variables in that file, and otherwise unchanged. */
 export function withVariablesFile(xml: string, path: string): string {
   const document = XmlDocument.parse(xml, "domain");
   const os = document.root.child("os");
+  const varstore = os?.child("varstore");
   const nvram = os?.child("nvram");
   const source = nvram?.child("source");
-  if (source) source.set("file", path);
+  if (varstore) varstore.set("path", path);
+  else if (source) source.set("file", path);
   else if (nvram) nvram.setText(path);
   else {os?.insertAfter(
       os.child("loader") ?? os.child("firmware") ?? os.child("type"),

@@ -14,7 +14,7 @@ import { attribute, element, trimmedText } from "../xml/element.ts";
 
 /** Namespace of `data-chipset`: the machine type that a VM has left for UEFI, and returns to with a BIOS. */
 const NAMESPACE = "virtxd-chipset";
-const FIRMWARE_ELEMENTS = ["firmware", "loader", "nvram", "bios"];
+const FIRMWARE_ELEMENTS = ["firmware", "loader", "nvram", "varstore", "bios"];
 /** The addresses that depend on the chipset's controllers. libvirt assigns new ones. */
 const CHIPSET_BUSES = ["pci", "usb"];
 

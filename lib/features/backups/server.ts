@@ -138,6 +138,9 @@ function registerJobs(
   every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
   every(60_000, "verify backups", () => service.verifyBackups(track));
   every(60_000, "check older backups", () => service.reviewOlderBackups());
+  every(15_000, "look for partial backups", async () => {
+    if (await storage.refusal({ atGlance: true }) === undefined) await service.reportPartialBackups();
+  });
   every(15_000, "look for damaged backups", async () => {
     if (await storage.refusal({ atGlance: true }) === undefined) await service.reportDamagedBackups(health);
   });

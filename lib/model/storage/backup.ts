@@ -18,6 +18,13 @@ export const COMPARE_EVERY = 30;
 /** The name of a backup is its time in UTC: 20261226-153000. */
 export const BACKUP_NAME = /^\d{8}-\d{6}$/;
 
+/** A file that a VM's libvirt XML names, and that virtxd does not copy. */
+export interface OmittedFile {
+  /** The path of the element below `<domain>`: devices/pstore/path. */
+  readonly element: string;
+  readonly path: string;
+}
+
 /** A copy of a VM at one instant. It never changes, and outlives the VM. */
 export interface Backup {
   /** UUID. */
@@ -35,6 +42,9 @@ export interface Backup {
   readonly charged?: { readonly host: string } | undefined;
   readonly vmdef: Vmdef;
   readonly disks: readonly BackupDisk[];
+  /** Set if it lacks a disk of the VM or has `omitted_files`. Older hosts omit both. */
+  readonly partial?: boolean | undefined;
+  readonly omitted_files?: readonly OmittedFile[] | undefined;
   /** Why it cannot be restored. Empty if no damage is known. */
   readonly flaw: string;
   /** Why it may hold wrong data, although it can be restored. */
@@ -121,10 +131,21 @@ export function isComplete(backup: Backup): boolean {
 /** What a partial backup lacks, and which one has it all. Undefined for a complete one. */
 export function partialText(backup: Backup, backups: readonly Backup[]): string | undefined {
   const lacking = omittedDisks(backup);
-  if (lacking.length === 0) return undefined;
+  const files = backup.omitted_files?.length ? [omittedFilesText(backup.omitted_files)] : [];
+  // Earlier backups lack these files too, even if they do not say so.
+  if (lacking.length === 0) return files.length === 0 ? undefined : `partial: it lacks ${files[0]}`;
   const complete = latestComplete(backups);
   const other = complete ? `the latest complete backup is ${complete.name}` : "there is no complete backup";
-  return `partial: it lacks ${lacking.join(" and ")}; ${other}`;
+  return `partial: it lacks ${[...lacking, ...files].join(" and ")}; ${other}`;
+}
+
+/** The paths of the disks and other files that a backup lacks. */
+export function omittedPaths(backup: Backup): readonly string[] {
+  return [...omittedDisks(backup), ...backup.omitted_files?.map(({ path }) => path) ?? []];
+}
+
+export function omittedFilesText(files: readonly OmittedFile[]): string {
+  return files.map(({ element, path }) => `the file ${path} of <${element}>`).join(" and ");
 }
 
 /** @param backups all of its VM @throws VirtxError conflict: it is damaged */

@@ -61,6 +61,8 @@ const ManifestSchema = z.object({
     /** The suffix that sets that bitmap apart from those of the other disks. Likewise. */
     bitmapSuffix: z.string().optional(),
   })),
+  /** See Backup.omitted_files. Older versions write none, and ignore them. */
+  omittedFiles: z.array(z.object({ element: z.string(), path: z.string() })).readonly().optional(),
   /** By file name. Older versions write none, and ignore them. */
   checksums: z.record(z.string().regex(/^\w+\.\w+$/), z.object({ length: z.int(), sha256: z.string() }))
     .optional(),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Backup, FOLDED_CHAIN_MAX, STATE_FILES } from "../../model/storage/backup.ts";
+import { type Backup, FOLDED_CHAIN_MAX, omittedDisks, STATE_FILES } from "../../model/storage/backup.ts";
 import { VirtxError } from "../../model/error.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import { mapConcurrently } from "../../std/concurrently.ts";
@@ -83,6 +83,8 @@ export class BackupChains {
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
       const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
+      const { omittedFiles } = backup.manifest;
+      const lacksDisks = vmdef !== undefined && omittedDisks({ vmdef: def, disks }).length > 0;
       return {
         vm,
         name,
@@ -94,6 +96,8 @@ export class BackupChains {
         disks: shown,
         ...state,
         ...charged && { charged },
+        ...(lacksDisks || omittedFiles) && { partial: true },
+        ...omittedFiles && { omitted_files: omittedFiles },
       };
     }, signal);
   }

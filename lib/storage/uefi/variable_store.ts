@@ -1,19 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads the UEFI variables of edk2 (MdeModulePkg's VariableFormat.h). Guests can damage them. */
 import { Buffer } from "node:buffer";
+import { isJsonStore, readJsonStore, type UefiVariable } from "./json_store.ts";
 
-export interface UefiVariable {
-  readonly name: string;
-  readonly guid: string;
-  readonly attributes: number;
-  readonly data: Buffer;
-}
+export type { UefiVariable };
 
 /** The vendor of PK, KEK and the boot entries, and that of db and dbx. */
 export const GLOBAL_GUID = "8be4df61-93ca-11d2-aa0d-00e098032b8c";
 const DATABASE_GUID = "d719b2cb-3d3a-4596-a3bc-dad00e67656f";
 const AUTHENTICATED_STORE_GUID = "aaf32c78-947b-439a-a180-2e144ec37792";
 const X509_GUID = "a5c059a1-94e4-4aa7-87b5-ab155c2bf072";
+
+/** Non-volatile, readable at boot and at run time, and written with time-based authentication. */
+const DATABASE_ATTRIBUTES = 0x27;
 
 const GUID_BYTES = 16;
 const STORE_HEADER_BYTES = 28;
@@ -30,8 +29,9 @@ const QCOW2_COMPRESSED = 1n << 62n;
 /** The store is at the start of the flash, and no firmware has a larger one. */
 const STORE_MAX_BYTES = 2 << 20;
 
-/** The variables in a raw or qcow2 file. Undefined if it has none that can be read. */
+/** The variables in a raw, qcow2 or JSON file. Undefined if it has none that can be read. */
 export function readVariables(file: Uint8Array): readonly UefiVariable[] | undefined {
+  if (isJsonStore(file)) return readJsonStore(file);
   const bytes = Buffer.from(file.buffer, file.byteOffset, file.length);
   try {
     const volume = bytes.readUInt32BE(0) === QCOW2_MAGIC ? qcow2Start(bytes) : bytes;
@@ -42,10 +42,12 @@ export function readVariables(file: Uint8Array): readonly UefiVariable[] | undef
   }
 }
 
-/** Whether the same firmware could use both files: they are qcow2, or raw and of one size. */
+/** Whether the same firmware could use both files: they are JSON, qcow2, or raw and of one size. */
 export function hasSameLayout(one: Uint8Array, other: Uint8Array): boolean {
   const layout = (file: Uint8Array): string | number =>
-    file.length >= 4 && Buffer.from(file.subarray(0, 4)).readUInt32BE() === QCOW2_MAGIC
+    isJsonStore(file)
+      ? "json"
+      : file.length >= 4 && Buffer.from(file.subarray(0, 4)).readUInt32BE() === QCOW2_MAGIC
       ? "qcow2"
       : file.length;
   return layout(one) === layout(other);
@@ -55,6 +57,24 @@ export function hasSameLayout(one: Uint8Array, other: Uint8Array): boolean {
 export function keyDatabase(variables: readonly UefiVariable[], name: "PK" | "KEK" | "db" | "dbx"): Buffer {
   const guid = name.startsWith("db") ? DATABASE_GUID : GLOBAL_GUID;
   return variables.find((one) => one.name === name && one.guid === guid)?.data ?? Buffer.alloc(0);
+}
+
+/** One of Secure Boot's variables with further certificates, each in an EFI_SIGNATURE_LIST of its own. */
+export function extendedDatabase(
+  variables: readonly UefiVariable[],
+  name: "KEK" | "db",
+  owner: string,
+  certificates: readonly Buffer[],
+): UefiVariable {
+  const lists = certificates.map((certificate) => {
+    const sizes = Buffer.alloc(LIST_HEADER_BYTES - GUID_BYTES);
+    sizes.writeUInt32LE(LIST_HEADER_BYTES + GUID_BYTES + certificate.length, 0);
+    sizes.writeUInt32LE(GUID_BYTES + certificate.length, 8);
+    return Buffer.concat([guidBytes(X509_GUID), sizes, guidBytes(owner), certificate]);
+  });
+  const guid = name === "db" ? DATABASE_GUID : GLOBAL_GUID;
+  const data = Buffer.concat([keyDatabase(variables, name), ...lists]);
+  return { name, guid, attributes: DATABASE_ATTRIBUTES, data };
 }
 
 /** The certificates in a series of EFI_SIGNATURE_LISTs, in DER. */
@@ -120,4 +140,10 @@ function guidAt(bytes: Buffer, at: number): string {
   const part = (from: number, to: number): Buffer => Buffer.from(bytes.subarray(at + from, at + to));
   return [part(0, 4).swap32(), part(4, 6).swap16(), part(6, 8).swap16(), part(8, 10), part(10, 16)]
     .map((one) => one.toString("hex")).join("-");
+}
+
+function guidBytes(guid: string): Buffer {
+  // The first three fields are little-endian.
+  const fields = guid.split("-").map((field) => Buffer.from(field, "hex"));
+  return Buffer.concat(fields.map((field, index) => index < 3 ? field.reverse() : field));
 }

@@ -4,8 +4,15 @@ import { Buffer } from "node:buffer";
 import { VirtxError } from "../../model/error.ts";
 import { installCommand } from "../../posix/distribution.ts";
 import { runTool } from "../../posix/run_tool.ts";
+import { isJsonStore, withJsonVariables } from "./json_store.ts";
 import { missingCas } from "./microsoft_cas.ts";
-import { GLOBAL_GUID, keyDatabase, readVariables, type UefiVariable } from "./variable_store.ts";
+import {
+  extendedDatabase,
+  GLOBAL_GUID,
+  keyDatabase,
+  readVariables,
+  type UefiVariable,
+} from "./variable_store.ts";
 
 /** Where the distribution and pipx install it. */
 const PATHS = ["/usr/bin/virt-fw-vars", "/usr/local/bin/virt-fw-vars"];
@@ -48,6 +55,14 @@ export async function completed(file: Bytes, added: readonly UefiVariable[] = []
   if (before === undefined) throw new VirtxError("conflict", "its UEFI variables have an unknown format");
   const cas = missingCas(before);
   if (cas.length + added.length === 0) return file;
+  // Only recent versions of the tool can edit a varstore, which is simple enough to do without it.
+  if (isJsonStore(file)) {
+    const databases = [...Map.groupBy(cas, ({ database }) => database)].map(([name, missing]) => {
+      const certificates = missing.map(({ certificate }) => Buffer.from(certificate, "base64"));
+      return extendedDatabase(before, name, MICROSOFT_OWNER, certificates);
+    });
+    return withJsonVariables(file, [...databases, ...added]);
+  }
   const path = await findVirtFwVars();
   if (path === undefined) throw new VirtxError("conflict", missingToolText());
   await using cleanup = new AsyncDisposableStack();

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hasLocalTpm, TPM_LEFT_BEHIND, tpmOf } from "../../domain_xml/copies/left_behind.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
-import { Firmware } from "../../model/enums.ts";
+import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import { ignoring } from "../../model/error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { MachineState } from "../../storage/state_copies.ts";
@@ -39,7 +38,7 @@ export async function deletedState(
     state = { ...state, ...await states.load(vm, path, file).catch(ignoring("conflict")) };
   }
   const warnings: string[] = [];
-  if (parseDomainXml(xml).def.firmware === Firmware.uefi && state.uefi === undefined) {
+  if (variablesFile(xml) !== undefined && state.uefi === undefined) {
     const areHere = info.host === host && hasLocalVariables(xml) && !isRenewed;
     const instead = areHere ? "those that this host has kept, if any" : "new ones";
     warnings.push(`the trash does not have its UEFI variables: the firmware starts with ${instead}`);

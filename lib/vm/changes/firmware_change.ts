@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for a VM that gets other firmware or an OS profile. */
-import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { hasVarstore, variablesFile } from "../../domain_xml/copies/variables.ts";
 import { BITLOCKER_WARNING, changesFirmware } from "../../model/definition/firmware.ts";
 import { profileOf, windowsWarnings } from "../../model/definition/os_profile.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
@@ -134,13 +134,23 @@ export function withoutOldVariables(restored: ChangePlan["replaces"]): ChangePla
   return { by: restored?.by ?? "firmware", state: { uefi: new Uint8Array(), ...restored?.state } };
 }
 
-/** For a VM with Secure Boot and no variables yet, such as one from before virt-fw-vars was installed. */
+/**
+ * For a VM with Secure Boot and no variables yet, such as one from before virt-fw-vars was installed, and for
+ * one whose variables came from another kind of firmware.
+ */
 export async function prepareFirstStart(
   parts: SecureBootParts & { readonly log: Logger },
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
 ): Promise<void> {
-  if (!xml.includes(variablesPath(uuid)) || !showDomain(uuid, xml).def.secure_boot) return;
-  if (await parts.storage.variables.exist(uuid)) return;
+  if (!xml.includes(variablesPath(uuid))) return;
+  const { variables } = parts.storage;
+  const form = await variables.formOf(uuid);
+  if (form === (hasVarstore(xml) ? "varstore" : "flash")) return;
+  if (form !== undefined) {
+    parts.log.warn("UEFI variables are for another kind of firmware; only boot entries are kept", {
+      vm: uuid,
+    });
+  } else if (!showDomain(uuid, xml).def.secure_boot || await variables.exist(uuid)) return;
   const warning = await (await secureBoot()).prepareVariables(parts, uuid);
   if (warning) parts.log.warn(warning, { vm: uuid });
 }

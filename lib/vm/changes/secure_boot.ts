@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Gives UEFI variables Microsoft's CAs of 2023, which the templates of many distributions lack. */
-import { variablesFile } from "../../domain_xml/copies/variables.ts";
+import { hasVarstore, variablesFile } from "../../domain_xml/copies/variables.ts";
 import { machineOf } from "../../domain_xml/machine.ts";
 import { hasSecureBoot, hasTpm } from "../../domain_xml/trusted_boot.ts";
 import { attribute, child, trimmedText } from "../../domain_xml/xml/element.ts";
@@ -12,6 +12,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { isJsonStore } from "../../storage/uefi/json_store.ts";
 import { missingCas } from "../../storage/uefi/microsoft_cas.ts";
 import { findTemplate } from "../../storage/uefi/templates.ts";
 import { hasSameLayout, keyDatabase, readVariables } from "../../storage/uefi/variable_store.ts";
@@ -51,7 +52,7 @@ export async function enrollmentStep(
   return {
     ...step,
     what: `enroll ${missing.join(", ")}`,
-    obstacle: await findVirtFwVars() ? undefined : missingToolText(),
+    obstacle: isJsonStore(content) || await findVirtFwVars() ? undefined : missingToolText(),
     warning: hasTpm(child(readXml(xml, "domain"), "devices")) ? BITLOCKER_WARNING : undefined,
     variables: () => completed(content),
   };
@@ -75,7 +76,9 @@ export async function prepareVariables(
     const template = await templateOf(xml);
     let own = await variables.readOwn(vm);
     // Restored variables may be those of a build that libvirt no longer chooses, and would hang this one.
-    if (former && own && template && !hasSameLayout(own, template)) {
+    // No firmware can use a flash image as its varstore, or the reverse. An import may bring either.
+    const hasOtherForm = own !== undefined && own.length > 0 && isJsonStore(own) !== hasVarstore(xml);
+    if (hasOtherForm || former && own && template && !hasSameLayout(own, template)) {
       await variables.removeCopy(vm);
       [former, own] = [own, undefined];
     }
@@ -130,6 +133,8 @@ async function presentVariables(
 async function templateOf(xml: string): Promise<Bytes | undefined> {
   const domain = readXml(xml, "domain");
   const os = child(domain, "os");
+  const varstore = child(os, "varstore");
+  if (varstore) return await readTemplate(attribute(varstore, "template"));
   const nvram = child(os, "nvram");
   const [format, templateFormat = format] = [attribute(nvram, "format"), attribute(nvram, "templateFormat")];
   // libvirt converts such a template.

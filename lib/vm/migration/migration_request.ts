@@ -12,6 +12,7 @@ import {
 import { inheritsInvariantTsc, INVARIANT_TSC } from "../../domain_xml/migration_blockers.ts";
 import { hasDeletionProtection } from "../../domain_xml/deletion_protection.ts";
 import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
+import { unknownFileTies } from "../../domain_xml/platform.ts";
 import { readXml } from "../../domain_xml/xml/read.ts";
 import type { KeptState } from "../../libvirt/bindings/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -154,6 +155,9 @@ export async function describeForTarget(
     },
     bound: [
       ...platform.bound,
+      ...unknownFileTies(readXml(definition, "domain", "kept")).filter((tie) =>
+        !platform.bound.includes(tie)
+      ),
       ...live ? platform.unmovable : platform.local,
       ...live ? await inheritedBlockers(hypervisor, platform, xml) : [],
       ...keptHere(kept),

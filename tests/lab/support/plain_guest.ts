@@ -28,7 +28,7 @@ function domainXml(uuid: string, { firmware, disk, memory }: PlainGuestOptions):
   <vcpu>1</vcpu>
   <os ${os}>
     <type arch="x86_64" machine="${machine}">hvm</type>
-    ${os && '<firmware><feature enabled="no" name="secure-boot"/></firmware>'}
+    ${os && '<firmware><feature enabled="no" name="secure-boot"/></firmware><nvram/>'}
     <boot dev="hd"/>
   </os>
   <features><acpi/></features>

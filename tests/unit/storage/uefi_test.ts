@@ -6,6 +6,7 @@ import fc from "fast-check";
 import { missingCas } from "../../../lib/storage/uefi/microsoft_cas.ts";
 import { findTemplate } from "../../../lib/storage/uefi/templates.ts";
 import { hasSameLayout, readVariables } from "../../../lib/storage/uefi/variable_store.ts";
+import { completed } from "../../../lib/storage/uefi/virt_fw_vars.ts";
 import { must } from "../../../scripts/command.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { variablesWithCas } from "../../support/uefi_variables.ts";
@@ -75,4 +76,30 @@ Deno.test("the template of UEFI variables is that of the first descriptor that f
   assert.deepEqual(await Promise.all(wishes.map(find)), ["10", "40", "30", undefined]);
   await Deno.writeTextFile(local.at("10"), "");
   assert.equal(await find(), "30");
+});
+
+Deno.test("a varstore gets the missing CAs without a tool, and keeps its other fields", async () => {
+  const variables = (readVariables(OLD) ?? [])
+    .map(({ name, guid, attributes, data }) => ({
+      name,
+      guid,
+      attr: attributes,
+      data: data.toString("hex"),
+      time: "01",
+    }));
+  const store = new TextEncoder().encode(JSON.stringify({ version: 2, variables }, undefined, 4));
+  assert.deepEqual(missingIn(store), missingIn(OLD));
+  assert.ok(!hasSameLayout(store, OLD));
+  const enrolled = await completed(store);
+  assert.deepEqual(missingIn(enrolled), []);
+  const after = JSON.parse(new TextDecoder().decode(enrolled)).variables;
+  assert.equal(after.length, variables.length);
+  for (const [index, { data }] of variables.entries()) {
+    assert.ok(after[index].data.startsWith(data));
+    assert.equal(after[index].time, "01");
+  }
+  fc.assert(
+    fc.property(fc.nat(store.length - 1), (length) => readVariables(store.subarray(0, length)) === undefined),
+    { seed: 1, numRuns: 50 },
+  );
 });

@@ -6,7 +6,13 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../../client/directory.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { type Backup, omittedDisks, partialText, usedMiB } from "../../../model/storage/backup.ts";
+import {
+  type Backup,
+  omittedDisks,
+  omittedPaths,
+  partialText,
+  usedMiB,
+} from "../../../model/storage/backup.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -88,6 +94,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       job: backup.job ?? null,
       doubt: backup.doubt ?? null,
       omitted: omittedDisks(backup),
+      partial: omittedPaths(backup).length > 0,
+      omitted_files: backup.omitted_files ?? [],
       checksums: backup.checksums ?? false,
       verified: instantOrNull(backup.verified ?? 0),
       test: backup.test ? { ...backup.test, time: instantOrNull(backup.test.time) } : null,
@@ -160,5 +168,5 @@ function kindOf(backup: Backup): string {
   if (backup.flaw !== "") return "damaged";
   if (backup.doubt) return "suspect";
   const kind = backup.disks.some(({ parent }) => parent !== "") ? "incremental" : "full";
-  return omittedDisks(backup).length === 0 ? kind : kind === "full" ? "partial" : "partial, incremental";
+  return omittedPaths(backup).length === 0 ? kind : kind === "full" ? "partial" : "partial, incremental";
 }

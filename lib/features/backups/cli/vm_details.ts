@@ -19,6 +19,7 @@ export async function backupDetails(cluster: Cluster, uuid: string, now: number)
           taken: instant(backup.taken),
           pool: backup.pool,
           omitted: omittedDisks(backup),
+          omitted_files: backup.omitted_files ?? [],
         }
         : null,
       backupsunknown: unknown ?? null,

@@ -105,6 +105,11 @@ const BackupSchema = z.object({
       why: text("Why it is complete, or empty"),
     }).openapi("BackupDisk"),
   ),
+  partial: flag("Set if it lacks a disk of the VM, or has omitted_files").optional(),
+  omitted_files: z.array(
+    z.object({ element: text("The path of the element below <domain>"), path: text("The file") })
+      .openapi("OmittedFile"),
+  ).optional().describe("The files that the VM's libvirt XML names, and that no backup includes"),
   flaw: text("Why it cannot be restored; empty if no damage is known"),
   doubt: text("Why it may hold wrong data, although it can be restored").optional(),
   checksums: flag("Whether it and its bases have checksums").optional(),

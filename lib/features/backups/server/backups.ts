@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { filesOutsideBackups } from "../../../domain_xml/unknown_files.ts";
+import { readXml } from "../../../domain_xml/xml/read.ts";
 import * as z from "zod";
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
@@ -18,6 +20,7 @@ import {
   backupRuleOf,
   describeDamage,
   omittedDisks,
+  omittedFilesText,
 } from "../../../model/storage/backup.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { withoutIds } from "../../../model/definition/identity.ts";
@@ -147,18 +150,26 @@ export class Backups implements BackupUseCases {
   }
 
   async latest(vms: readonly string[]): Promise<LatestBackups> {
-    const { store, clock } = this.#o;
+    const { store } = this.#o;
     return await onStorage("Cannot list the backups", async () => {
       const { answering, hung: missing } = await store.probe(), items: LatestBackup[] = [];
       for (const vm of vms) {
-        const found = await Promise.all(answering.map((pool) => store.latest(vm, pool, clock())));
-        const manifest = oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest;
+        const manifest = await this.latestManifest(vm, answering);
         const vmdef = storedVmdef(manifest?.vmdef);
-        const isPartial = manifest && vmdef && omittedDisks({ vmdef, disks: manifest.disks }).length > 0;
+        const lacksDisks = manifest && vmdef && omittedDisks({ vmdef, disks: manifest.disks }).length > 0;
+        const isPartial = lacksDisks || manifest?.omittedFiles !== undefined;
         items.push({ vm, taken: manifest?.taken ?? 0, ...isPartial && { partial: true } });
       }
       return { items, missing: [...new Set([...missing, ...await this.outOfSight()])] };
     });
+  }
+
+  /** That of a VM's latest backup in these pools. Default: all that answer. */
+  async latestManifest(vm: string, pools?: readonly string[]): Promise<StoredBackup["manifest"] | undefined> {
+    const { store, clock } = this.#o;
+    const searched = pools ?? (await store.probe()).answering;
+    const found = await Promise.all(searched.map((pool) => store.latest(vm, pool, clock())));
+    return oldestFirst(found.flatMap((one) => one ?? [])).at(-1)?.manifest;
   }
 
   async take(uuid: string, request: Request, control?: OperationControl): Promise<Backup> {
@@ -465,11 +476,16 @@ export class Backups implements BackupUseCases {
       }));
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
       const associations = await this.#o.associations.toRecord({ uuid, def: vmdef }, "restore", "cached");
+      const omittedFiles = filesOutsideBackups(readXml(xml, "domain"));
+      if (omittedFiles.length > 0) {
+        control?.warn(`the backup is partial: it lacks ${omittedFilesText(omittedFiles)}`);
+      }
       const backup = await store.finish(
         place,
         {
           ...manifest,
           ...associations?.length && { associations },
+          ...omittedFiles.length > 0 && { omittedFiles },
           follows: place.follows,
           job: request.job,
           ...request.quota !== undefined && { charged: { host: this.#o.monitor.uuid } },

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { onStorage } from "../../../posix/storage_error.ts";
+import { PartialBackups } from "./partial_backups.ts";
 import type { Health } from "../../../diagnostics/health.ts";
 import { readMark } from "../../../domain_xml/marks.ts";
 import { backupRuleOf, intervalOf } from "../../../model/storage/backup.ts";
@@ -30,6 +32,7 @@ export class BackupService implements LazyBackups {
   #hasScheduled = false;
   #hadTargets = false;
   #hadLosses = false;
+  readonly #partial: PartialBackups;
   #planner: BackupSchedule | undefined;
   /** Undefined until a part has been loaded. */
   #store: BackupsOptions["store"] | undefined;
@@ -39,6 +42,11 @@ export class BackupService implements LazyBackups {
 
   constructor(options: BackupServiceOptions) {
     this.#o = options;
+    this.#partial = new PartialBackups({
+      domains: () => options.monitor.domains(),
+      latestManifest: async (vm) => await (await this.backups()).latestManifest(vm),
+      health: options.health,
+    });
   }
 
   get objects(): BackupObjects {
@@ -101,6 +109,11 @@ export class BackupService implements LazyBackups {
     const gaps = await this.#gaps();
     gaps.reportLate(this.backupPlans);
     await gaps.reportUncovered(this.#o.backupServices.backupJobs.cached.values(), isUnsure);
+  }
+
+  /** Reports this host's VMs whose latest backup lacks a file. */
+  async reportPartialBackups(): Promise<void> {
+    await onStorage("Cannot look for partial backups", () => this.#partial.report());
   }
 
   /** The state of this host's scheduled backups. */

@@ -5,7 +5,7 @@ import { amount } from "../../../cli/output/human.ts";
 import { CONSISTENCY_WORDS } from "../../../cli/views/consistency.ts";
 import type { Backup } from "../../../model/api.gen.ts";
 import { fileName } from "../../../model/definition/new_paths.ts";
-import { omittedDisks, usedMiB } from "../../../model/storage/backup.ts";
+import { omittedPaths, usedMiB } from "../../../model/storage/backup.ts";
 import { ACTIONS, offerOf } from "../../../page/actions/actions.tsx";
 import { browse } from "./backup_files.tsx";
 import { remove, restore, restoreAsNew, upload, verify, vmNameOf } from "./backup_forms.tsx";
@@ -119,7 +119,7 @@ export function Backups({ vm, isProtected }: Partial<VmTabProps>): JSX.Element {
 }
 
 function kindOf(backup: Backup): JSX.Element {
-  const omitted = omittedDisks(backup);
+  const omitted = omittedPaths(backup);
   const isIncremental = backup.disks.some(({ parent }) => parent);
   return (
     <>
