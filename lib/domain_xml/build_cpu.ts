@@ -38,6 +38,7 @@ export function cpuElement(def: Vmdef, context: DomainContext): XmlElement {
     }),
     ...numaCells(cpudef, memory.total),
   ];
+  if (model === "") return element("cpu", {}, inner); // other tools may leave the model to QEMU
   if (!CPU_MODES.includes(model)) {
     const attributes = { mode: "custom", match: "exact", check: "none" };
     return element("cpu", attributes, element("model", { fallback: "forbid" }, model), inner);
@@ -94,8 +95,11 @@ export function addressBits(memoryMiB: number): number {
 
 function numaCells(cpudef: Cpudef, memoryMiB: number): readonly XmlElement[] {
   if (cpudef.nodes <= 1) return [];
-  const memory = memoryMiB / cpudef.nodes;
-  const cells = cellCpus(cpudef).map((cpus, id) => element("cell", { id, cpus, memory, unit: "MiB" }));
+  // The memory of another tool's VM need not divide evenly.
+  const below = (id: number): number => Math.floor(memoryMiB * id / cpudef.nodes);
+  const cells = cellCpus(cpudef).map((cpus, id) =>
+    element("cell", { id, cpus, memory: below(id + 1) - below(id), unit: "MiB" })
+  );
   return [element("numa", {}, cells)];
 }
 

@@ -114,9 +114,15 @@ const DEVICE_NAMES: Readonly<Record<DiskDevice, string>> = {
   [DiskDevice.lun]: "lun",
 };
 
-/** The target's name: vda, sdb, … There are 26 positions; a definition uses 21 and the seed the last one. */
+/** The letter of the seed's name is z. Disks have the letters before it. */
+export const SEED_POSITION = 25;
+
+/** The target's name: vda, sdb, … Only a VM of another tool has so many disks that vdaa and more follow. */
 function targetName(bus: string, position: number): string {
-  return (bus === "virtio" ? "vd" : "sd") + String.fromCharCode("a".charCodeAt(0) + position);
+  const letter = (at: number): string => String.fromCharCode("a".charCodeAt(0) + at);
+  const beyond = position - SEED_POSITION;
+  const letters = beyond < 0 ? letter(position) : letter(Math.floor(beyond / 26)) + letter(beyond % 26);
+  return (bus === "virtio" ? "vd" : "sd") + letters;
 }
 
 /** @param channel of an IDE controller, which has two */

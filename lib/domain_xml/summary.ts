@@ -6,6 +6,7 @@ import {
   CUSTOM_NAME_MAX,
   CUSTOM_VALUE_MAX,
   INT16_MAX,
+  SHOWN_NAME_MAX,
   VLAN_MAX,
 } from "../model/limits.ts";
 import { UNPRINTABLE } from "../model/rules.ts";
@@ -46,12 +47,6 @@ export function outlinedSummary(o: { uuid: string; name: string; vcpus: number }
   const vcpus = Math.max(1, Math.min(INT16_MAX, o.vcpus));
   return { uuid: o.uuid, name: printable(o.name), vlanid: 0, custom: [], vcpus };
 }
-
-/**
- * UTF-16 units of a VM's name that are shown. virtxd's own names are shorter, but a title or name from
- * another tool may have thousands.
- */
-const SHOWN_NAME_MAX = 255;
 
 /**
  * The summary of a `<domain>`, whole or reduced. It stays within the limits for what hosts tell each other,

@@ -10,6 +10,12 @@ export const BODY_MAX_BYTES = 1024 * 1024;
 /** Characters (code points) in the name of a VM, a network or a bridge. */
 export const NAME_MAX = 32;
 
+/** Characters of a VM's name that are shown. A title or name from another tool may have thousands. */
+export const SHOWN_NAME_MAX = 255;
+
+/** The most disks, NICs, serial ports or CPU features of a definition with `relaxed_limits`. */
+export const RELAXED_ITEMS_MAX = 255;
+
 /** Bytes in the name of a Linux network device (IFNAMSIZ less its terminator), and thus of a bridge. */
 export const BRIDGE_NAME_MAX = 15;
 

@@ -23,6 +23,10 @@ export const PROBLEM_CODES = {
   backup_target_failed: ["critical", "Fix the cause, then run virtx backup target check"],
   backup_target_shared: ["info", "If their cluster is gone, run virtx backup target adopt"],
   backup_uncovered: ["warning", "Make a job select or exclude it with virtx backup job set"],
+  backup_unrestorable: [
+    "warning",
+    "Correct the VM and back it up again, then delete the old backups; virtx backup download saves their disks",
+  ],
   backup_upload_failed: ["warning", "Fix the cause; the job retries automatically"],
   ca_expiring: ["warning", "Run virtx cluster recertify"],
   ca_key_stale: ["warning", "Make sure that the host can reach /vms and another CA holder"],

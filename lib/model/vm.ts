@@ -34,7 +34,6 @@ export interface Cpudef {
   readonly nodes: number;
   readonly sockets: number;
   readonly cores: number;
-  /** Must be 1 for a VM. */
   readonly threads: number;
   /**
    * How many of a VM's CPUs are plugged in. If it is set, the others can be plugged while the guest runs. A
@@ -190,6 +189,8 @@ export interface Vmdef extends Hardware {
   readonly secure_boot?: boolean | undefined;
   readonly network_boot?: NetworkBoot | undefined;
   readonly cloud_init?: CloudInit | undefined;
+  /** Only in requests: it describes a VM that has existed; see definition/shape_limits.ts. */
+  readonly relaxed_limits?: boolean | undefined;
   readonly custom: readonly CustomField[];
 }
 

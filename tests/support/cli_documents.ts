@@ -74,7 +74,7 @@ vm backup web --no-wait => 0.operation 0.backup=null
 operation wait $operation => 0.result.name
 vm backup web => 0.backup
 backup list web => 0.vmname=web 0.vmuuid
-backup verify web => 0.verified.length=2 0.unchecked.length=0
+backup verify web => 0.verified.length=2 0.unchecked.length=0 0.unrestorable.length=0
 backup restore web $backup --dry-run => 0.dryrun=true
 backup restore web $backup --yes => 0.backup
 backup download web $dir/download => 0.disk 1.name

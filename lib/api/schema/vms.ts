@@ -79,7 +79,7 @@ const Cpudef = z.strictObject({
   nodes: int16("NUMA nodes; 0: 1", VCPUS_MAX).optional(),
   sockets: int16("Sockets in each node; 0: 1", VCPUS_MAX).optional(),
   cores: int16("Cores in each socket; 0: 1", VCPUS_MAX).optional(),
-  threads: int16("Threads of each core: 1, but for a VM that has more already; 0: 1", VCPUS_MAX).optional(),
+  threads: int16("Threads of each core; 0: 1", VCPUS_MAX).optional(),
   online: int16(
     `CPUs that are online, for CPU hotplug; 0: all, without hotplug. ${KEPT}`,
     VCPUS_MAX,
@@ -248,6 +248,10 @@ export const VmdefSchema = z.strictObject({
   }),
   cloud_init: CloudInit.optional(),
   ...HARDWARE,
+  relaxed_limits: flag(
+    "Only in requests, to bring back a VM that another tool made: lifts the limits that only catch typing " +
+      "errors, such as the number of NICs or the length of a serial number. Exports set it where needed",
+  ).optional(),
   custom: list(CustomField, CUSTOM_FIELDS_MAX, "Custom fields"),
 }).transform((def) => normaliseVmdef(withProfile(def))).openapi("Vmdef", {
   description: "The definition of a VM",

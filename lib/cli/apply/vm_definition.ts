@@ -63,7 +63,7 @@ export function planCreation(
   const { def, host: withDisks, disks: kept } = handover([]);
   pinned ||= withDisks;
   const plan: VmPlan = { now: undefined, def, inherited: new Set() };
-  requireNewName(name);
+  if (!def.relaxed_limits) requireNewName(name);
 
   /** Chooses the host, and paths that are free. */
   const prepare = async (isEarly: boolean): Promise<[ApiRequest, () => Promise<DefinitionVerdict>]> => {

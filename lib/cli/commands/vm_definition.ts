@@ -45,7 +45,7 @@ const DROP_SNAPSHOTS: Flag = {
 /** Flags that describe a definition. */
 const DEFINITION_FLAGS: readonly Flag[] = [
   { name: "name", value: "<name>", summary: "Its name, at most 32 characters" },
-  { name: "cpus", value: "<number>", summary: "Virtual CPUs: 4, or sockets=2,cores=4" },
+  { name: "cpus", value: "<number>", summary: "Virtual CPUs: 4, or sockets=2,cores=4,threads=2" },
   {
     name: "max-cpus",
     value: "<number>",

@@ -17,13 +17,15 @@ const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [], online
 /**
  * One socket up to 255 vCPUs. Above that, the fewest equal sockets that every machine type supports.
  * @param oneSocket never more, as up to 0.2
+ * @param threads per core. It must divide the total
  */
-export function defaultTopology(total: number, model: string, oneSocket = false): Cpudef {
+export function defaultTopology(total: number, model: string, oneSocket = false, threads = 1): Cpudef {
+  const cores = total / threads;
   let sockets = 1;
   if (!oneSocket && total > XAPIC_VCPUS_MAX && total <= VCPUS_MAX) {
-    while (total % sockets !== 0 || total / sockets > SOCKET_VCPUS_MAX) sockets++;
+    while (sockets < cores && (cores % sockets !== 0 || total / sockets > SOCKET_VCPUS_MAX)) sockets++;
   }
-  return { ...DEFAULT_CPUS, model, sockets, cores: total / sockets };
+  return { ...DEFAULT_CPUS, model, sockets, cores: cores / sockets, threads };
 }
 
 /**

@@ -5,6 +5,7 @@ import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { bootDevices, keptBootOrder, withBootOrder } from "../../model/definition/boot_order.ts";
 import { normaliseCloudInit } from "../../model/definition/normalise.ts";
+import { withNeededLimits } from "../../model/definition/recreation.ts";
 import { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import {
@@ -47,7 +48,7 @@ import { completeTag } from "./tag_input.ts";
 /** The flags that describe a definition, as the user wrote them. */
 export interface DefinitionFlags {
   readonly name?: string | undefined;
-  /** `4`, or `sockets=2,cores=4`. */
+  /** `4`, or `sockets=2,cores=4,threads=2`. */
   readonly cpus?: string | undefined;
   /** A number, or `none`. */
   readonly maxCpus?: string | undefined;
@@ -111,10 +112,13 @@ export interface DefinitionFlags {
 export function definitionFromFlags(flags: DefinitionFlags, base?: Vmdef, old?: Vmdef): Vmdef {
   const issues = new Issues();
   const names = new Names();
-  const def = new FlagReader(base ? flags : withProfileFlags(flags), base, issues, names).read();
+  const read = new FlagReader(base ? flags : withProfileFlags(flags), base, issues, names).read();
+  const def = base?.relaxed_limits && issues.found.length === 0 ? withNeededLimits(read, old) : read;
   const found = issues.found.length > 0 ? issues.found : namedIssues(def, names, old);
-  if (found.length === 0) return def;
-  throw new VirtxError("invalid", "These flags do not describe a valid VM", { issues: found });
+  // What the flags add is new, even if the rest has existed.
+  const added = def.relaxed_limits && !old && found.length === 0 ? namedIssues(read, names, base) : [];
+  if (found.length + added.length === 0) return def;
+  throw new VirtxError("invalid", "These flags do not describe a valid VM", { issues: [...found, ...added] });
 }
 
 /** Adds the defaults of a new VM's OS profile. */
@@ -294,7 +298,13 @@ class FlagReader {
   #withRoom(wanted: Vmdef["cpudef"]): Vmdef["cpudef"] {
     const { cpus, maxCpus } = this.#flags;
     const online = wanted.online ?? vcpus(wanted);
-    const simple = (total: number) => defaultTopology(total, wanted.model, this.#flags.oneSocket);
+    const simple = (total: number) =>
+      defaultTopology(
+        total,
+        wanted.model,
+        this.#flags.oneSocket,
+        total % wanted.threads === 0 ? wanted.threads : 1,
+      );
     if (maxCpus === "none") return wanted.online === undefined ? wanted : simple(online);
     if (maxCpus !== undefined) {
       const most = this.#field("--max-cpus", numeric(maxCpus)).count() ?? online;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { enumName, NetModel } from "../../model/enums.ts";
+import { enumName, NetModel, NetType } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { withNeededLimits, withStrictLimits } from "../../model/definition/recreation.ts";
 import { type ImportedNic, nicWarning, type OvaProposal } from "../../model/storage/ova.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { Issues } from "../../model/rules.ts";
@@ -26,12 +27,17 @@ export function importedDefinition(
   // A trusted export has its networks, unless --net chooses others.
   const isConnected = found.nets.length > 0 && !flags.net?.length;
   const { net, connected } = isConnected ? { net: [], connected: nics } : connect(nics, flags, keepsIds);
-  const vmdef = definitionFromFlags({ ...flags, net }, {
-    ...renamed,
-    osdisk,
-    disks,
-    ...!isConnected && { nets: [], vlanid: 0 },
-  });
+  const base = { ...renamed, osdisk, disks, ...!isConnected && { nets: [], vlanid: 0 } };
+  // The NICs arrive as flags, but the VM has had them, so limits of shape only apply to the other changes.
+  const nets = nics.map(({ network, ...nic }) => ({
+    mac: "",
+    ...nic,
+    name: network,
+    nettype: NetType.bridge,
+  }));
+  const former = { ...base, name: found.name, nets: isConnected ? base.nets : nets };
+  const described = definitionFromFlags({ ...flags, net }, withStrictLimits(base), former);
+  const vmdef = definitionFromFlags({}, withNeededLimits(described));
   const changed = connected.filter(({ mac }) =>
     mac && !keepsIds && vmdef.nets.every((net) => net.mac !== mac)
   );

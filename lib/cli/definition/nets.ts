@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel, NetType } from "../../model/enums.ts";
-import { NET_RATE_MAX } from "../../model/limits.ts";
+import { INT32_MAX } from "../../model/limits.ts";
 import { bridgeOf, NETWORK_NAME, NETWORK_NAME_RULE } from "../../model/network.ts";
 import { LINK_STATES, type Net } from "../../model/vm.ts";
 import { given as givenOf } from "../../std/given.ts";
@@ -81,7 +81,7 @@ export function readNet(
   const link = readChoice(table?.get("link"), LINK_STATES) ?? meant?.link;
   const count = (key: "vlan" | "mtu" | "queues") =>
     readLimit(table?.get(key), (one) => one.count()) ?? meant?.[key];
-  const bandwidth = readLimit(table?.get("bandwidth"), (one) => one.size(0, NET_RATE_MAX)) ??
+  const bandwidth = readLimit(table?.get("bandwidth"), (one) => one.size(0, INT32_MAX)) ??
     meant?.bandwidth;
   const trunk = table?.get("trunk")?.items()?.map((id) => id.count() ?? 0) ?? meant?.trunk;
   const stays = name === undefined || name === meant?.name;

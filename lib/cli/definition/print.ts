@@ -18,6 +18,7 @@ import type { Format } from "./format.ts";
 import { hardwareOf } from "./hardware.ts";
 import { profileOf } from "../../model/definition/os_profile.ts";
 import { shownUserData } from "../../model/definition/user_data.ts";
+import { withNeededLimits } from "../../model/definition/recreation.ts";
 
 /**
  * A definition as text, with words and units. Reading it returns the same definition.
@@ -69,6 +70,7 @@ export function definitionTree(def: Vmdef): Record<string, unknown> {
     ...(def.cloud_init && { cloud_init: def.cloud_init }),
     ...hardwareOf({ ...def, user_data: shownUserData(def) }),
     ...(def.hugepage_size && { hugepage_size: sizeText(def.hugepage_size) }),
+    ...(withNeededLimits(def).relaxed_limits && { relaxed_limits: true }),
     ...(custom.length > 0 && { custom: customTree(custom) }),
   };
 }

@@ -3,6 +3,7 @@ import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { MEMORY_MAX_MIB } from "../../model/limits.ts";
 import { Issues } from "../../model/rules.ts";
+import { withNeededLimits } from "../../model/definition/recreation.ts";
 import { validateVmdef } from "../../model/definition/validate.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
 import { given as givenOf } from "../../std/given.ts";
@@ -42,6 +43,7 @@ const KEYS = {
   network_boot: [],
   cloud_init: [],
   ...HARDWARE_KEYS,
+  relaxed_limits: [],
   custom: [],
 } as const;
 type Key = keyof typeof KEYS;
@@ -174,7 +176,8 @@ class Reader {
       ...readHardware((key) => table.get(key)),
       custom: this.#custom(),
     };
-    return existing?.complete(def, own, netFields) ?? def;
+    const whole = existing?.complete(def, own, netFields) ?? def;
+    return table.get("relaxed_limits")?.flag() ? withNeededLimits(whole, old) : whole;
   }
 
   #required(key: Key): Field | undefined {

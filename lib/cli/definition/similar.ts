@@ -6,6 +6,7 @@ import { isKeptNet } from "../../model/definition/kept.ts";
 import { allDisks, type Disk, isWritten, vcpus, type Vmdef } from "../../model/vm.ts";
 import { copyDefinition } from "./copy.ts";
 import { definitionFromFlags } from "./flags.ts";
+import { withNeededLimits } from "../../model/definition/recreation.ts";
 
 /**
  * A new VM like another one, with empty disks. What a form has no field for comes from the original.
@@ -18,7 +19,7 @@ export function similarDefinition(original: Vmdef, form: Vmdef): Vmdef {
   const { size, image } = form.osdisk;
   const hasOsDisk = isWritten(original.osdisk) && isRepeatable(original.osdisk);
   const copy = copyDefinition({
-    ...original,
+    ...withNeededLimits(original),
     osdisk: hasOsDisk ? managed(original.osdisk) : form.osdisk,
     disks: allDisks(original).slice(hasOsDisk ? 1 : 0).filter(isRepeatable).map(managed),
   }, form.name);

@@ -3,6 +3,7 @@ import { asNewFile, inherited, withNewFiles, withOwnIdentity } from "../../model
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD, imagePart } from "../../model/storage/image.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
+import { withNeededLimits } from "../../model/definition/recreation.ts";
 
 /** A new VM from a template. @throws VirtxError invalid: the image is none */
 export function templateDefinition({ name: template, vmdef }: Image, name: string, pool?: string): Vmdef {
@@ -15,7 +16,11 @@ export function templateDefinition({ name: template, vmdef }: Image, name: strin
     name: IMAGE_FIELD,
     value: template,
   }];
-  return withNewFiles({ ...own, custom }, disks, pool);
+  const def = withNewFiles({ ...own, custom }, disks, pool);
+  // Another tool may have made its original. Only the name is new.
+  return withNeededLimits({ ...def, name: "template" }).relaxed_limits
+    ? { ...def, relaxed_limits: true }
+    : def;
 }
 
 /**

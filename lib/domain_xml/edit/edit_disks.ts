@@ -4,7 +4,14 @@ import { matchDisks } from "../../model/definition/same_devices.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { CONTROLLERS, diskAlias, isOwnAlias } from "../devices/alias.ts";
 import { orderOf, setOrder } from "../boot_order.ts";
-import { diskElement, driveAddress, SATA_PORTS, scsiController, sourceElement } from "../build_disks.ts";
+import {
+  diskElement,
+  driveAddress,
+  SATA_PORTS,
+  scsiController,
+  SEED_POSITION,
+  sourceElement,
+} from "../build_disks.ts";
 import { targetOf } from "../devices/disks.ts";
 import type { XmlNode } from "../xml/document.ts";
 import { type Edit, refusal, textNumber } from "../editing.ts";
@@ -294,9 +301,6 @@ function takePlace(node: XmlNode, fresh: XmlNode, bus: DiskBus): void {
     if (own) node.append(own);
   }
 }
-
-/** The letter of the seed's name is z. Disks have the letters before it. */
-const SEED_POSITION = 25;
 
 /** The boot order. It is defined either by device or in `<os>`; the two must not be mixed. */
 class Boots {

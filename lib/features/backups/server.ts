@@ -142,6 +142,8 @@ function registerJobs(
     if (await storage.refusal({ atGlance: true }) === undefined) await service.reportPartialBackups();
   });
   every(15_000, "look for damaged backups", async () => {
-    if (await storage.refusal({ atGlance: true }) === undefined) await service.reportDamagedBackups(health);
+    if (await storage.refusal({ atGlance: true }) !== undefined) return;
+    await service.reportDamagedBackups(health);
+    await service.reportUnrestorableBackups(health);
   });
 }

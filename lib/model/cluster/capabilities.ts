@@ -9,6 +9,8 @@
 export const CORE_CAPABILITIES: readonly { readonly name: string; readonly securedOnly?: true }[] = [
   // It takes the requests by which a client lets a rolling reboot continue.
   { name: "attended_reboot" },
+  // It creates and restores VMs with several threads per core.
+  { name: "cpu_threads" },
   // It knows the OS windows11, and recovers a change of firmware.
   { name: "guest_firmware" },
   // It watches other hosts, and reports their faults.

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Where the new disks of a VM are created. */
 import { DiskDevice, DiskProvisioning } from "../enums.ts";
-import { IMAGES_ROOT, isBelow, SEEDS_ROOT, SHARED_ROOT } from "../paths.ts";
+import { PATH_COMPONENT_MAX_BYTES } from "../limits.ts";
+import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SEEDS_ROOT, SHARED_ROOT } from "../paths.ts";
 import { inNetworkPool } from "../storage/disk_ref.ts";
 import { isVolume, volumeName } from "../storage/volume.ts";
 import type { Disk } from "../vm.ts";
@@ -19,6 +20,15 @@ export function isPoolPath(path: string): boolean {
 /** The directory for the files of a VM in the pool with this path. */
 export function directoryIn(pool: string, vmName: string): string {
   return `${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/${vmName}`;
+}
+
+/** The name for the directory of a VM that has existed. Another tool may have given it any name. */
+export function directoryName(vmName: string): string {
+  const letters = [...vmName.replaceAll("/", "-")];
+  while (new TextEncoder().encode(letters.join("")).length > PATH_COMPONENT_MAX_BYTES) letters.pop();
+  const name = letters.join("");
+  const isReserved = [".", "..", OWN_DIRECTORY].includes(name) || `${IMAGES_ROOT}/${name}` === SEEDS_ROOT;
+  return isReserved ? `vm-${name}` : name;
 }
 
 /**

@@ -54,6 +54,7 @@ export function normaliseVmdef(loose: Loose<Vmdef>): Vmdef {
       },
     }),
     ...normaliseHardware(loose),
+    ...loose?.relaxed_limits && { relaxed_limits: true },
     custom: loose?.custom?.map(normaliseField) ?? [],
   };
 }

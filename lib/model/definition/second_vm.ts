@@ -143,11 +143,16 @@ export function asNewFile(disk: Disk): Disk {
 }
 
 /** Gives each disk that is written to or restored a new file in the directory of the VM. */
-export function withNewFiles(def: Vmdef, all: readonly Disk[], pool: string | undefined): Vmdef {
+export function withNewFiles(
+  def: Vmdef,
+  all: readonly Disk[],
+  pool: string | undefined,
+  directory: string = def.name,
+): Vmdef {
   const taken = new Set<string>();
   const [osdisk = def.osdisk, ...disks] = all.map((disk) => {
     if (!isWritten(disk) && disk.backup === undefined) return shared(disk);
-    const path = newPath(disk, def.name, taken, pool);
+    const path = newPath(disk, directory, taken, pool);
     if (path === undefined) {
       throw new VirtxError("invalid", `No directory can have the name ${JSON.stringify(def.name)}`);
     }

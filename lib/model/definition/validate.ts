@@ -29,6 +29,7 @@ import {
 import { EXTRA_IPS_MAX, GROUP_NAME, networkOf, NIC_GROUPS_MAX } from "../network.ts";
 import { duplicates, Issues, nameProblem, textProblem, UNPRINTABLE } from "../rules.ts";
 import { isDeviceSetting, withoutSettings } from "./settings.ts";
+import { isShapeLimit } from "./shape_limits.ts";
 import { startRuleProblem } from "./start_order.ts";
 import { isUuid } from "../uuid.ts";
 import { validateDisk } from "./validate_disk.ts";
@@ -45,7 +46,8 @@ import { allDisks, type CustomField, type Disk, type Net, vcpus, type Vmdef } fr
  * What stays the same is therefore not checked.
  */
 export function validateVmdef(def: Vmdef, old?: Vmdef): readonly FieldIssue[] {
-  return [...changedIssues(def, old), ...damagedKeys(def, old)];
+  const issues = changedIssues(def, old).filter((issue) => !def.relaxed_limits || !isShapeLimit(issue, def));
+  return [...issues, ...damagedKeys(def, old)];
 }
 
 function changedIssues(def: Vmdef, old: Vmdef | undefined): readonly FieldIssue[] {
@@ -105,8 +107,6 @@ function partOf(def: Vmdef, field: string): unknown {
       return def.name;
     case "cpudef.model":
       return cpudef.model;
-    case "cpudef.threads":
-      return cpudef.threads;
     case "memory.total":
     case "memory.max":
       return [memory, cpudef.nodes];
@@ -148,9 +148,10 @@ function issuesOf(def: Vmdef): readonly FieldIssue[] {
 /**
  * The problem with the new name of a VM, or undefined. In addition to the rules of {@link validateVmdef}, it
  * must not look like a flag, or like another name.
+ * @param hasExisted whether a VM comes back with it
  */
-export function newNameProblem(name: string): string | undefined {
-  if (name.startsWith("-")) return 'must not begin with "-", as flags do';
+export function newNameProblem(name: string, hasExisted: boolean = false): string | undefined {
+  if (name.startsWith("-") && !hasExisted) return 'must not begin with "-", as flags do';
   if (name.replaceAll(UNPRINTABLE, "") !== name) {
     return "must not contain marks that change the direction of text";
   }
@@ -166,15 +167,15 @@ function validateCpu(issues: Issues, { cpudef }: Vmdef): void {
     "cpudef.model",
     "must be the name of a CPU model, or host-model, host-passthrough or maximum",
   );
-  const counts = (["nodes", "sockets", "cores"] as const).map((field) =>
+  const counts = (["nodes", "sockets", "cores", "threads"] as const).map((field) =>
     issues.range(`cpudef.${field}`, cpudef[field], 1, INT16_MAX)
   );
-  counts.push(issues.check(cpudef.threads === 1, "cpudef.threads", "must be 1"));
   if (counts.includes(false)) return;
   issues.check(
     vcpus(cpudef) <= VCPUS_MAX,
     "cpudef",
-    `must not give more than ${VCPUS_MAX} virtual CPUs: nodes × sockets × cores is ${vcpus(cpudef)}`,
+    `must not give more than ${VCPUS_MAX} virtual CPUs: ` +
+      `nodes × sockets × cores × threads is ${vcpus(cpudef)}`,
   );
   issues.range("cpudef.online", cpudef.online ?? 0, 0, vcpus(cpudef));
 }

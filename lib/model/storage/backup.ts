@@ -96,7 +96,7 @@ export interface BackedUpDisk {
 
 /** What the `backup` of a new disk names: `<uuid>/<name>/<position>`. Undefined if it has another form. */
 export function parseBackupId(id: string): BackedUpDisk | undefined {
-  const [, vm = "", name = "", disk] = /^([^/]+)\/([^/]+)\/(\d{1,2})$/.exec(id) ?? [];
+  const [, vm = "", name = "", disk] = /^([^/]+)\/([^/]+)\/(\d{1,3})$/.exec(id) ?? [];
   return isUuid(vm) && BACKUP_NAME.test(name) ? { vm, name, disk: Number(disk) } : undefined;
 }
 

@@ -15,6 +15,7 @@ import { usePoolChoices } from "../parts/pool_choices.ts";
 import { creating, isOff, readSizedVm } from "./definitions.ts";
 import { linesOf } from "../parts/tags.tsx";
 import { useReconnection } from "../parts/reconnection.ts";
+import { withoutUntrusted } from "../../model/definition/recreation.ts";
 
 const KEEPS_RUNNING = "The guest keeps running. With an agent, its file systems are frozen for an instant.";
 
@@ -124,7 +125,8 @@ function CloneForm({ vm, def }: { readonly vm: VmRow; readonly def: Vmdef }): JS
       ]}
       plan={({ name, pool, net, start }) => {
         const { nets = def.nets, words } = reconnection.plan(net);
-        const vmdef = withRemovedSettings(cloneDefinition({ ...def, nets }, name, pool || undefined), def);
+        const { def: trusted, notes } = withoutUntrusted({ ...def, nets });
+        const vmdef = withRemovedSettings(cloneDefinition(trusted, name, pool || undefined), def);
         return {
           call: creating(() => ({ vmdef, host: vm.host, clone_of: vm.uuid }), start),
           words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ pool, start }), ...words],
@@ -133,6 +135,7 @@ function CloneForm({ vm, def }: { readonly vm: VmRow; readonly def: Vmdef }): JS
             isOff(vm.uuid)
               ? `${vm.name} must stay off meanwhile.`
               : `${vm.name} keeps running, and is copied from a temporary snapshot.`,
+            ...notes.map((note) => `Note: ${note}.`),
           ],
           done: `${vm.name} was cloned as ${name}.`,
         };

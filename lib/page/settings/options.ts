@@ -104,7 +104,8 @@ function cpu({ cpudef, ...def }: Vmdef): readonly Setting[] {
       key: "cpus",
       label: "Topology",
       control: "topology",
-      value: `nodes=${cpudef.nodes},sockets=${cpudef.sockets},cores=${cpudef.cores}`,
+      value:
+        `nodes=${cpudef.nodes},sockets=${cpudef.sockets},cores=${cpudef.cores},threads=${cpudef.threads}`,
       flags: (topology) => [["cpus", topology]],
     },
   ];

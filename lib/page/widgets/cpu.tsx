@@ -40,9 +40,14 @@ export function CpuModelField(props: FieldProps): JSX.Element {
   );
 }
 
-const TOPOLOGY = { nodes: "NUMA nodes", sockets: "Sockets per node", cores: "Cores per socket" } as const;
+const TOPOLOGY = {
+  nodes: "NUMA nodes",
+  sockets: "Sockets per node",
+  cores: "Cores per socket",
+  threads: "Threads per core",
+} as const;
 
-/** Its value is like "nodes=1,sockets=2,cores=4". */
+/** Its value is like "nodes=1,sockets=2,cores=4,threads=2". */
 export function TopologyField(props: FieldProps): JSX.Element {
   const [counts, enter] = useControls<Readonly<Record<string, string>>>(
     props,

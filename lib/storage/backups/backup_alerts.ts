@@ -12,7 +12,7 @@ import { parseIfJson } from "../../std/json.ts";
 const READ_MAX = 10;
 const ALERT_MAX_BYTES = 1 << 20;
 
-/** `name` is the latest damaged backup. */
+/** `name` is the latest backup with the fault. */
 const AlertSchema = z.object({
   vm: z.string().refine(isUuid),
   pool: z.string(),
@@ -21,22 +21,28 @@ const AlertSchema = z.object({
 });
 type Alert = z.infer<typeof AlertSchema>;
 
-/** An index of damaged backups on the shared storage, so that every host reports them without a scan. */
+/** An index of the backups with one kind of fault on the shared storage, so that every host reports them without a scan. */
 export class BackupAlerts {
   readonly #directory: AtomicDirectory;
 
   /** @param tree /vms/ds */
-  constructor(tree: Tree) {
-    this.#directory = new AtomicDirectory({ tree, directory: `${OWN_DIRECTORY}/damaged-backups` });
+  constructor(tree: Tree, fault: "damaged" | "unrestorable" = "damaged") {
+    this.#directory = new AtomicDirectory({ tree, directory: `${OWN_DIRECTORY}/${fault}-backups` });
   }
 
-  /** Raises, updates or clears an alert. @param backups all of the VM in the pool */
+  /** Raises, updates or clears the alert about damage. @param backups all of the VM in the pool */
   async set(vm: string, pool: string, backups: readonly Backup[]): Promise<void> {
-    const file = fileOf(vm, pool);
     const last = backups.findLast(({ flaw }) => flaw !== "");
-    if (last === undefined) return void await this.#directory.remove(file);
+    if (last === undefined) return await this.put(vm, pool, undefined);
     const reason = `VM "${last.vmdef.name}" has damaged backups in ${pool}: ${describeDamage(backups)}`;
-    const alert: Alert = { vm, pool, name: last.name, reason };
+    await this.put(vm, pool, { name: last.name, reason });
+  }
+
+  /** @param found undefined clears the alert */
+  async put(vm: string, pool: string, found: Pick<Alert, "name" | "reason"> | undefined): Promise<void> {
+    const file = fileOf(vm, pool);
+    if (found === undefined) return void await this.#directory.remove(file);
+    const alert: Alert = { vm, pool, ...found };
     await this.#directory.write(file, () => new TextEncoder().encode(JSON.stringify(alert)));
   }
 

@@ -94,6 +94,8 @@ export class Storage {
   readonly devices: BlockDevices;
   readonly seeds: Seeds;
   readonly backupAlerts: BackupAlerts;
+  /** About intact backups whose definitions a restore would refuse. */
+  readonly restoreAlerts: BackupAlerts;
   readonly contents: DiskContents = new DiskContents(this);
   readonly variables: FirmwareVariables;
   readonly tpm: TpmStates;
@@ -192,6 +194,7 @@ export class Storage {
       new (await import("../streams/stream_files.ts")).StreamFiles({ ...tools, reach, pins })
     );
     const alerts = this.backupAlerts = new BackupAlerts(this.#tree);
+    this.restoreAlerts = new BackupAlerts(this.#tree, "unrestorable");
     this.backups = once(async () =>
       new (await import("../backups/backup_store.ts")).BackupStore({
         ...tools,

@@ -58,6 +58,7 @@ import { secureBoot } from "./firmware_change.ts";
 import { planUserData } from "./user_data.ts";
 import { userDataIn } from "../../domain_xml/user_data.ts";
 import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
+import { requireValidClone } from "./valid_change.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions {
@@ -122,7 +123,11 @@ export class Creations {
       const userData = await planUserData(storage.tpm, vmdef, userDataIn(original?.xml), { control });
       vmdef = await platform.resolve(userData.def, undefined, control);
       using claim = claims.take(uuid, vmdef);
-      const checked = await this.#check(uuid, vmdef, claim, { duplicateName, isConfirmed: true });
+      const checked = await this.#check(uuid, vmdef, claim, {
+        duplicateName,
+        isConfirmed: true,
+        hasExisted: Boolean(clone_of ?? ova),
+      });
       requireNone(checked.obstacles, verb);
       const { plan } = checked;
       const guest = await this.#guestImport(plan.def, { ...more, ova });
@@ -222,6 +227,7 @@ export class Creations {
         trashedMiB: successor?.trashedMiB,
         duplicateName,
         arrivesFrom: more.arrivesFrom,
+        hasExisted: Boolean(clone_of ?? ova),
       });
       if (checked.obstacles.length === 0) original?.plan(uuid, checked.plan.def);
       if (checked.obstacles.length === 0 && original?.running) {
@@ -292,28 +298,26 @@ export class Creations {
     // A VM that only gets a data disk from a backup is not that machine.
     if (from === undefined || isWritten(def.osdisk) && !def.osdisk.backup) return undefined;
     const context = await this.#o.platform.context(def.firmware);
-    const { planRestore } = await import("./restoring.ts");
+    const { fittedToLibvirt, planRestore } = await import("./restoring.ts");
     const plan = await planRestore(
       this.#o,
       from,
       { uuid, def, context },
       (message) => control?.warn(message),
     );
-    return await this.#fitted(plan, def);
-  }
-
-  /** The saved definition may be from a newer libvirt. @throws VirtxError conflict */
-  async #fitted(plan: RestorePlan, { name }: Vmdef): Promise<RestorePlan> {
-    const { xml, refusal, warning } = await this.#o.hypervisor.schema.fit(plan.newXml);
-    if (refusal) throw new VirtxError("conflict", `Cannot restore VM "${name}" on this host: ${refusal}`);
-    return { ...plan, newXml: xml, warnings: warning ? [...plan.warnings, warning] : plan.warnings };
+    return await fittedToLibvirt(this.#o.hypervisor, plan, def);
   }
 
   async #exported(uuid: string, def: Vmdef, o: Partial<VmCreateOptions>): Promise<RestorePlan | undefined> {
     if (!o.ova || !o.restore_domain) return undefined;
     const { storage, platform, shared: { reach } } = this.#o, context = await platform.context(def.firmware);
     const { planDomain } = await import("./staged_import.ts");
-    return await this.#fitted(await planDomain(storage, o.ova, { uuid, def, context, reach }), def);
+    const { fittedToLibvirt } = await import("./restoring.ts");
+    return await fittedToLibvirt(
+      this.#o.hypervisor,
+      await planDomain(storage, o.ova, { uuid, def, context, reach }),
+      def,
+    );
   }
 
   /**
@@ -373,6 +377,7 @@ export class Creations {
     const original = clone_of === undefined
       ? undefined
       : await Original.read(this.#o, clone_of, "clone", isDryRun, true);
+    if (original) requireValidClone(vmdef, parseDomainXml(original.xml).def);
     requireNone(sourceObstacles(vmdef, { xml: original?.xml, ova }), verb);
     return original;
   }

@@ -108,7 +108,10 @@ export class DefinitionChecker {
       arrivesFrom,
       isConfirmed,
       trashedMiB,
+      hasExisted,
     }: {
+      /** Whether the VM is a clone or an import. */
+      readonly hasExisted?: boolean | undefined;
       readonly trashedMiB?: ReadonlyMap<string, number> | undefined;
       readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
@@ -167,7 +170,7 @@ export class DefinitionChecker {
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#platform(def, old),
         ...isRestored || obstacles.length > 0 ? [] : await keepObstacles(this.#o.storage.paths, def, old),
-        ...isRestored || arrivesFrom ? [] : upgradeObstacles(this.#o.hostsWithout, def, old),
+        ...isRestored || arrivesFrom ? [] : upgradeObstacles(this.#o.hostsWithout, def, old, hasExisted),
         ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
         ...isRestored ? [] : this.#machine(vm, def, old),
       ],

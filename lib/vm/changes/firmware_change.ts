@@ -59,16 +59,22 @@ export function neededCapabilities(def: Vmdef): readonly GatedSetting[] {
   return GATED_SETTINGS.filter(({ isIn }) => isIn(def));
 }
 
+/** @param hasExisted whether it is a clone or an import */
 export function upgradeObstacles(
   hostsWithout: HostsWithout | undefined,
   def: Vmdef,
   old: Vmdef | undefined,
+  hasExisted: boolean = false,
 ): readonly DefinitionObstacle[] {
   if (restoredFrom(def)) return [];
+  // Older hosts run a VM with threads, so one that has them stays movable. They only cannot restore it.
+  const gainsThreads = def.cpudef.threads > 1 && (old?.cpudef.threads ?? 1) === 1 && !hasExisted;
   const added = neededCapabilities(def).filter(({ isIn }) => !old || !isIn(old));
   return obstacles({
     os: profileOf(def.os) && def.os !== old?.os && awaitedUpgrade(hostsWithout, `the OS ${def.os}`),
     firmware: old && changesFirmware(def, old) && awaitedUpgrade(hostsWithout, "a change of firmware"),
+    "cpudef.threads": gainsThreads &&
+      awaitedUpgrade(hostsWithout, "more than one thread per core", "cpu_threads"),
     ...Object.fromEntries(
       added.map(({ field, what, capability }) => [field, awaitedUpgrade(hostsWithout, what, capability)]),
     ),

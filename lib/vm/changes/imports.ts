@@ -184,6 +184,7 @@ export class Imports {
       taken: claims.issues(uuid, def),
       duplicateName,
       arrivesFrom,
+      hasExisted: true,
       mayBeBases: allDisks(def).map(({ path }) => path).filter((path) => !written.includes(path)),
     });
     const way = before.isLive

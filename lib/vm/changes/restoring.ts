@@ -18,6 +18,8 @@ import type { SharedDefinitions } from "./shared_definitions.ts";
 import { Generations, latestDeletion } from "./generations.ts";
 import { backedUpState } from "./machine_state.ts";
 import type { Predecessor } from "../associations/succession.ts";
+import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { VirtxError } from "../../model/error.ts";
 
 interface Options {
   readonly storage: Pick<Storage, "backups" | "states" | "tpm" | "trash" | "variables">;
@@ -88,6 +90,17 @@ export async function planRestore(
       },
     };
   });
+}
+
+/** The saved definition may be from a newer libvirt. @throws VirtxError conflict */
+export async function fittedToLibvirt(
+  hypervisor: Pick<Hypervisor, "schema">,
+  plan: RestorePlan,
+  { name }: Vmdef,
+): Promise<RestorePlan> {
+  const { xml, refusal, warning } = await hypervisor.schema.fit(plan.newXml);
+  if (refusal) throw new VirtxError("conflict", `Cannot restore VM "${name}" on this host: ${refusal}`);
+  return { ...plan, newXml: xml, warnings: warning ? [...plan.warnings, warning] : plan.warnings };
 }
 
 /**

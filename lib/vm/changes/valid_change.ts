@@ -3,6 +3,7 @@ import { doubtAboutNets } from "../../model/definition/same_devices.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { newNameProblem, validateVmdef } from "../../model/definition/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
+import { withOwnIdentity } from "../../model/definition/second_vm.ts";
 
 /**
  * Checks what is new in a definition against the rules. Values that the VM has already are accepted, whoever
@@ -17,6 +18,13 @@ export function requireValidChange(def: Vmdef, old: Vmdef): void {
     ...nameProblem === undefined ? [] : [{ field: "name", message: nameProblem }],
   ].map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
   if (issues.length > 0) throw new VirtxError("invalid", `Cannot change VM "${old.name}"`, { issues });
+}
+
+/** The same for a clone, which may have whatever its original has. @throws VirtxError invalid */
+export function requireValidClone(def: Vmdef, original: Vmdef): void {
+  const issues = validateVmdef(def, withOwnIdentity(original, def.name, original.cloud_init))
+    .map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
+  if (issues.length > 0) throw new VirtxError("invalid", `Cannot clone VM "${original.name}"`, { issues });
 }
 
 function unclearNets({ nets }: Vmdef, old: Vmdef): readonly FieldIssue[] {

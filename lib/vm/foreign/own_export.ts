@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
+import { isKeptNet } from "../../model/definition/kept.ts";
 import { DiskDevice, DiskProvisioning } from "../../model/enums.ts";
 import { RESERVED_FIELDS } from "../../model/hardware.ts";
 import type { OvaChoice } from "../../model/storage/ova.ts";
@@ -61,6 +62,8 @@ export function withOwnSettings(
     uuid: isUuid(uuid) ? uuid : undefined,
     def: {
       ...own,
+      nets: own.nets.filter((net) => !isKeptNet(net)),
+      ...own.nets.every(isKeptNet) && { network_boot: undefined },
       ...!isTrusted && {
         ...Object.fromEntries(WITHHELD.map((name) => [name, undefined])),
         cloud_init: Object.keys(cloudInit).length > 0 ? cloudInit : undefined,
@@ -96,6 +99,7 @@ export function withOwnSettings(
       ...xml && !restoresDomain
         ? [`${tpm ? "TPM state, " : ""}device addresses and any virsh edits; an admin's --trust keeps them`]
         : [],
+      ...isTrusted ? own.nets.filter(isKeptNet).map(({ name }) => `the NIC on ${name}`) : [],
       ...snapshots.length > 0 ? [`snapshots ${snapshots.join(", ")}`] : [],
       // Whether this cluster can protect it is only known once it exists.
       ...ha

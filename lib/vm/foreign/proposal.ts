@@ -5,6 +5,7 @@ import type { DomainContext } from "../../domain_xml/context.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
 import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX } from "../../model/limits.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
+import { withNeededLimits, withoutUntrusted } from "../../model/definition/recreation.ts";
 import {
   isEnvironmentFile,
   isImportedCd,
@@ -52,7 +53,7 @@ export async function propose(
     if (vm.disks.length > DISKS_MAX) refuse("its VM has too many devices");
     const located = await Array.fromAsync(vm.disks, (disk) => locate(source, disk, choice));
     const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, located, name);
-    const vmdef = normaliseVmdef({
+    const found = normaliseVmdef({
       ...def,
       ...{ name, osdisk, disks, machine },
       cpudef: { model: "host-model", ...def.cpudef },
@@ -60,6 +61,8 @@ export async function propose(
       secure_boot: def.secure_boot || undefined,
       tpm: def.tpm || undefined,
     });
+    const own = vm.isOwn ? withoutUntrusted(found) : undefined;
+    const vmdef = own ? withNeededLimits(own.def) : found;
     const dropped = [
       ...vm.dropped,
       ...uuid === vm.uuid
@@ -88,7 +91,7 @@ export async function propose(
       uuid,
       environment,
       restore_domain: vm.restoresDomain || undefined,
-      warnings: [...vm.notes ?? [], ...lost, ...nics.map(nicWarning)],
+      warnings: [...vm.notes ?? [], ...own?.notes ?? [], ...lost, ...nics.map(nicWarning)],
     };
   });
 }
@@ -96,7 +99,7 @@ export async function propose(
 /** It is also the name of its disks' directory. */
 export function importedName(name: string, isOwn: boolean = false): string {
   const plain = name.replace(isOwn ? /[/\p{Cc}]+/gu : /[^\p{L}\p{M}\p{N}_.]+/gu, "-").replace(/^[-.]+/, "");
-  return [...plain || "appliance"].slice(0, NAME_MAX).join("");
+  return [...plain].slice(0, NAME_MAX).join("").trim() || "appliance";
 }
 
 export async function readForeignVm(source: ImportSource, choice: OvaChoice): Promise<ForeignVm> {

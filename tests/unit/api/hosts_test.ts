@@ -118,6 +118,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
     items.find((item: { uuid: string }) => item.uuid === host).fields.capabilities;
   assert.deepEqual(listed(uuid), [
     "attended_reboot",
+    "cpu_threads",
     "guest_firmware",
     "host_watch",
     "kept_disks",

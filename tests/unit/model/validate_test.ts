@@ -50,7 +50,8 @@ Deno.test("a VM may keep what breaks a rule, but cannot be given more of it", ()
   assert.deepEqual(after({ osdisk: { ...foreign.osdisk, size: 8 }, disks: foreign.disks.slice(0, 1) }), []);
   assert.deepEqual(after({ nets: foreign.nets.toReversed() }), []);
   assert.deepEqual(after({ name: "y".repeat(60) }), ["name"]);
-  assert.deepEqual(after({ cpudef: { ...foreign.cpudef, threads: 4 } }), ["cpudef.threads"]);
+  assert.deepEqual(after({ cpudef: { ...foreign.cpudef, threads: 4 } }), []);
+  assert.deepEqual(after({ cpudef: { ...foreign.cpudef, model: "?" } }), ["cpudef.model"]);
   assert.deepEqual(after({ disks: [disk("rbd:pool/other"), ...foreign.disks] }), ["disks[0].path"]);
   assert.deepEqual(after({ disks: [...foreign.disks, foreign.osdisk] }), ["disks[3].path", "disks[3].path"]);
   assert.deepEqual(after({ nets: [...foreign.nets, net({ name: "direct:eth0", nettype: 1 })] }), [
@@ -87,7 +88,8 @@ const CASES: readonly (readonly [what: string, found: readonly string[], expecte
   ["a fraction of a socket", cpudef({ sockets: 1.5 }), ["cpudef.sockets"]],
   ["cores beyond 16 bits", cpudef({ cores: 32_768 }), ["cpudef.cores"]],
   ["not a number of cores", cpudef({ cores: NaN }), ["cpudef.cores"]],
-  ["two threads", cpudef({ threads: 2 }), ["cpudef.threads"]],
+  ["no threads", cpudef({ threads: 0 }), ["cpudef.threads"]],
+  ["too many CPUs by their threads", cpudef({ cores: 4096, threads: 2 }), ["cpudef"]],
   ["4,096 CPUs", cpudef({ sockets: 64, cores: 64 }), []],
   ["4,097 CPUs", cpudef({ sockets: 17, cores: 241 }), ["cpudef"]],
 

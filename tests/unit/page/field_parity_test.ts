@@ -37,7 +37,7 @@ const NOT_IN_WEB_UI: Readonly<Record<string, string>> = {
   "only a host writes them": "disk.id disk.origin net.id",
   "clones and restores set them": "disk.source disk.backup",
   "the form's disks are managed and thin, and libvirt chooses MAC addresses": "disk.man disk.prov net.mac",
-  "it must be 1": "cpudef.threads",
+  "exports and restores set it": "relaxed_limits",
   "the boot order includes the NICs": "network_boot --network-boot",
   "they concern the command, not the VM":
     "--file --storage --force-after --allow-duplicate-name --dry-run --yes --wait --no-wait",
@@ -54,7 +54,7 @@ const SAMPLES: Readonly<Record<string, string>> = {
   "cpu-shares": "50",
   "cpu-pin": "0-1",
   "max-cpus": "4",
-  "cpus": "nodes=2,sockets=2,cores=2",
+  "cpus": "nodes=2,sockets=2,cores=2,threads=2",
   "bandwidth": "10MiB",
   "iops": "500",
   "affinity": "web, db",

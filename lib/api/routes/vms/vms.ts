@@ -3,7 +3,9 @@ import type * as z from "zod";
 import { restoredFrom } from "../../../model/storage/backup.ts";
 import type { FieldIssue } from "../../../model/error.ts";
 import { newNameProblem, validateVmdef } from "../../../model/definition/validate.ts";
-import type { VmCreateOptions, Vmdef } from "../../../model/vm.ts";
+import { isKeptNet } from "../../../model/definition/kept.ts";
+import { isShapeLimit } from "../../../model/definition/shape_limits.ts";
+import type { VmCreateOptions } from "../../../model/vm.ts";
 import { importedUuid } from "../../../vm/changes/imports.ts";
 import { createRenumbering } from "../../../vm/changes/renumbering.ts";
 import type { ChangeOutcome, HostUseCases, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
@@ -425,10 +427,17 @@ export function addVmOperations(
     }));
 }
 
-/** The rules for the definition of a new VM. */
-export function checkNewVmdef({ vmdef }: { readonly vmdef: Vmdef }): readonly FieldIssue[] {
-  const issues = validateVmdef(vmdef).map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
-  const message = newNameProblem(vmdef.name);
+/** The rules for the definition of a new VM. Only a clone's host knows the shape of its original. */
+export function checkNewVmdef(
+  { vmdef, clone_of }: Pick<VmCreateOptions, "vmdef" | "clone_of">,
+): readonly FieldIssue[] {
+  const mayBeInherited = (issue: FieldIssue): boolean =>
+    clone_of !== undefined && issue.field !== "name" &&
+    (isShapeLimit(issue, vmdef) ||
+      vmdef.nets.some((net, at) => isKeptNet(net) && issue.field === `nets[${at}].name`));
+  const issues = validateVmdef(vmdef).filter((issue) => !mayBeInherited(issue))
+    .map(({ field, message }) => ({ field: `vmdef.${field}`, message }));
+  const message = newNameProblem(vmdef.name, vmdef.relaxed_limits);
   return [...issues, ...message === undefined ? [] : [{ field: "vmdef.name", message }]];
 }
 

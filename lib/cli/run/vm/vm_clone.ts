@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../../client/directory.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { withoutUntrusted } from "../../../model/definition/recreation.ts";
+import { withOwnIdentity } from "../../../model/definition/second_vm.ts";
 import { withRemovedSettings } from "../../../model/definition/settings.ts";
 import { createVm, requireNewName } from "../../changes/creation.ts";
 import { definitionFlags } from "../../changes/definition_input.ts";
@@ -10,6 +12,7 @@ import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { cloneDefinition } from "../../definition/copy.ts";
 import { definitionFromFlags } from "../../definition/flags.ts";
+import { sanitize } from "../../output/sanitize.ts";
 
 /** `vm clone`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -25,7 +28,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const kept = definitionFromFlags({ removeDisk, removeNet }, def, def);
   const wanted = input.string("pool");
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
-  const clone = definitionFromFlags(flags, cloneDefinition(kept, input.required("name"), pool));
+  const { def: trusted, notes } = withoutUntrusted(kept);
+  for (const note of notes) context.err.line(sanitize(`${def.name}: ${note}`));
+  const copy = cloneDefinition(trusted, input.required("name"), pool);
+  const clone = definitionFromFlags(flags, copy, withOwnIdentity(def, def.name));
   const vmdef = withRemovedSettings(clone, def);
   return await createVm({ vmdef, host, clone_of: uuid }, { context, cluster, input });
 }

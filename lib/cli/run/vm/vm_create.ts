@@ -68,7 +68,7 @@ export async function run(context: Context, commandLine: Input): Promise<ExitCod
   }
   const described = definitionFromFlags(flags, file);
   const vmdef = input.flag("linked") ? withLinkedDisks(described) : described;
-  requireNewName(vmdef.name);
+  if (name !== undefined || !vmdef.relaxed_limits) requireNewName(vmdef.name);
   const cluster = await context.cluster();
   // Only the paths that the file spells out survive being taken.
   const written = await read?.({ name, taken: allDisks(vmdef).map(({ path }) => path) });

@@ -33,8 +33,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     },
     details: (result) =>
       result === undefined
-        ? { verified: null, unchecked: null }
-        : { ...readAs("BackupVerification", result) },
+        ? { verified: null, unchecked: null, unrestorable: null }
+        : { unrestorable: null, ...readAs("BackupVerification", result) },
     begun: "verifying",
   }));
 }

@@ -29,7 +29,7 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   const { context, input, cluster, source } = restore;
   const { backup } = source;
   const choice = withNets(restore, { ...restore.choice, name: input.string("name") });
-  requireNewName(choice.name ?? backup.vmdef.name);
+  if (choice.name !== undefined) requireNewName(choice.name);
   const wanted = input.string("host");
   const host = wanted === undefined
     ? isCompat(input, "0.1") ? "" : undefined

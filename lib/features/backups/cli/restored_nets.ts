@@ -37,5 +37,7 @@ export function reconnectedNets(
     const names = JSON.stringify([...new Set(def.nets.map((net) => networkOf(net) ?? net.name))]);
     throw new VirtxError("invalid", `--net from must be one of ${names}`);
   });
-  return net.length + removeNet.length === 0 ? def.nets : definitionFromFlags({ net, removeNet }, def).nets;
+  return net.length + removeNet.length === 0
+    ? def.nets
+    : definitionFromFlags({ net, removeNet }, def, def).nets;
 }

@@ -137,6 +137,11 @@ const BackupOptionsSchema = z.strictObject({
 const VerificationSchema = z.object({
   verified: z.array(text("A backup that matches its checksums")),
   unchecked: z.array(text("A backup with files that lack checksums; only their lengths were compared")),
+  unrestorable: z.array(
+    z.object({ name: text("Of the backup"), reason: text("Why") }).openapi("UnrestorableBackup"),
+  ).optional().openapi({
+    description: "Those of them whose definition a restore as a new VM would refuse. Older hosts omit this",
+  }),
 }).openapi("BackupVerification");
 
 const ExtentsSchema = z.object({
@@ -352,7 +357,7 @@ export function addBackupOperations(
     summary: "Verify the backups of a VM",
     description:
       "Compares one backup and its bases, or all backups, with their checksums. Damage is recorded, and " +
-      "answered with 409.",
+      "answered with 409. A definition that would not restore is no damage, but is listed and raises a problem.",
     query: z.strictObject({ name: Name.optional() }),
     answers: { 200: { description: "No damage was found", schema: VerificationSchema } },
     tracked: true,

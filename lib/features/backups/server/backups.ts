@@ -62,6 +62,7 @@ import type { BackupUseCases } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { beginReferences, ChainDiffers, compareWithDisks, isComparisonDue } from "./comparison.ts";
 import { BackupFolds } from "./folds.ts";
+import { Restorability } from "./restorability.ts";
 import type { BackupServices } from "./targets.ts";
 import { diskBudget } from "../../../model/access/quota_error.ts";
 
@@ -70,7 +71,10 @@ import { diskBudget } from "../../../model/access/quota_error.ts";
  * Fault points: `backup.` and `marked`, `referenced`, `begun`, `copied`, `finished`.
  */
 export type BackupsOptions = OriginalOptions & FreezeOptions & {
-  readonly storage: Pick<Storage, "backups" | "disks" | "paths" | "tpm">;
+  readonly storage: Pick<
+    Storage,
+    "backups" | "disks" | "paths" | "pools" | "restoreAlerts" | "states" | "tpm" | "trash" | "variables"
+  >;
   readonly store: BackupStore;
   readonly inventory: Inventory;
   readonly runs: BackupRuns;
@@ -90,6 +94,9 @@ type Request = BackupOptions & Pick<GuestBackupPlan, "fullEvery" | "compareEvery
   readonly isOffsite?: boolean;
   readonly mustStage?: boolean | undefined;
 };
+
+/** `refusal` is why a restore would refuse its definition. */
+type VerifiedBackup = Backup & { readonly refusal?: string | undefined };
 
 /** What the definition of a VM says of a backup that has begun. */
 const Mark = z.object({
@@ -112,6 +119,7 @@ const BROWSING_MAX = 2;
 /** The use cases for backups. */
 export class Backups implements BackupUseCases {
   readonly folds: BackupFolds;
+  readonly restorability: Restorability;
   readonly #o: BackupsOptions;
   readonly #room: SpaceReservations;
   #browsing = 0;
@@ -124,6 +132,7 @@ export class Backups implements BackupUseCases {
         options.storage.layers.requireRoom(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`, mib),
     });
     this.folds = new BackupFolds({ ...options, room: this.#room });
+    this.restorability = new Restorability(options);
   }
 
   async list(vm?: BackupOwners): Promise<readonly Backup[]> {
@@ -295,7 +304,11 @@ export class Backups implements BackupUseCases {
     for (const doubt of new Set(results.flatMap(({ doubt }) => doubt ?? []))) control?.warn(doubt);
     const names = (has: boolean) =>
       results.filter(({ checksums }) => checksums === has).map(({ name }) => name);
-    return { verified: names(true), unchecked: names(false) };
+    const unrestorable = results.flatMap(({ name, refusal }) => refusal ? { name, reason: refusal } : []);
+    for (const [reason, all] of Map.groupBy(unrestorable, ({ reason }) => reason)) {
+      control?.warn(`${all.map(({ name }) => name).join(", ")} would not restore: ${reason}`);
+    }
+    return { verified: names(true), unchecked: names(false), unrestorable };
   }
 
   async checkVerify(vm: string, name?: string): Promise<readonly BackupPlace[]> {
@@ -308,7 +321,7 @@ export class Backups implements BackupUseCases {
   }
 
   /**
-   * Verifies backups and their bases, each file once.
+   * Verifies backups and their bases, each file once, and that their definitions would restore.
    * @param review decides which backups of the VM in their pools are returned: by default all
    * @param trustedMs skips the backups that were verified within this time
    */
@@ -318,8 +331,8 @@ export class Backups implements BackupUseCases {
     control?: OperationControl,
     review: "review" | "reviewSome" = "review",
     trustedMs: number = 0,
-  ): Promise<readonly Backup[]> {
-    const { store, work, clock } = this.#o, results: Backup[] = [];
+  ): Promise<readonly VerifiedBackup[]> {
+    const { store, work, clock } = this.#o, results: VerifiedBackup[] = [];
     const signal = alsoAbortedBy(control?.signal, work.closing);
     let done = 0, total = 0;
     control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
@@ -334,7 +347,10 @@ export class Backups implements BackupUseCases {
         for (const { length } of Object.values(backup.manifest.checksums ?? {})) total += length;
       }
       const fresh = await store.verify(needed, clock(), { signal, onRead: (bytes) => done += bytes });
-      results.push(...await store[review](vm, pool, fresh));
+      const reviewed = await store[review](vm, pool, fresh);
+      const asked = reviewed.filter(({ name }) => places.some((place) => place.name === name));
+      const refusals = await this.restorability.review(vm, pool, asked);
+      results.push(...reviewed.map((backup) => ({ ...backup, refusal: refusals.get(backup.name) })));
     }
     return results;
   }

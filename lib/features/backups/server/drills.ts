@@ -10,6 +10,7 @@ import { drillFailure, newDrillUuid } from "../../../model/storage/drill.ts";
 import { DiskDevice } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isKeptNet } from "../../../model/definition/kept.ts";
+import { withoutUntrusted } from "../../../model/definition/recreation.ts";
 import { IMAGES_ROOT } from "../../../model/paths.ts";
 import { allDisks, type Vmdef } from "../../../model/vm.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
@@ -130,5 +131,5 @@ function withFiles(def: Vmdef, files: ReadonlyMap<string, string>): Vmdef {
     return path ? [{ ...disk, path, device: DiskDevice.disk }] : [];
   });
   const nets = def.nets.filter((net) => !isKeptNet(net));
-  return { ...def, genid: def.genid && "auto", osdisk, disks, nets };
+  return withoutUntrusted({ ...def, genid: def.genid && "auto", osdisk, disks, nets }).def;
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import { OFF } from "../../../model/cluster/desired_state.ts";
+import { withStrictLimits } from "../../../model/definition/recreation.ts";
 import { newNameProblem, validateVmdef } from "../../../model/definition/validate.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { type InPlaceChoice, newFileMark, planInPlace } from "../model/restore/in_place.ts";
@@ -228,11 +229,24 @@ export class Restores {
   }
 }
 
-/** The plan for a new VM, under the rules for any definition in a request. @throws VirtxError invalid */
+/**
+ * The plan for a new VM. Limits of shape only apply to what the request changes, and all other rules to all
+ * of it.
+ * @throws VirtxError invalid
+ */
 export function validPlan(source: RestoreSource, choice: NewVmChoice): RestorePlan {
   const plan = planNewVm(source, choice);
-  const problem = newNameProblem(plan.vmdef.name);
-  const issues = [...validateVmdef(plan.vmdef), ...problem ? [{ field: "name", message: problem }] : []];
+  const unchanged = planNewVm(source, { ...choice, nets: undefined, custom: undefined }).vmdef;
+  const problem = newNameProblem(plan.vmdef.name, choice.name === undefined);
+  const ofRules = validateVmdef(plan.vmdef);
+  const ofChanges = validateVmdef(withStrictLimits(plan.vmdef), {
+    ...unchanged,
+    name: source.backup.vmdef.name,
+  });
+  const issues = [
+    ...ofRules.length > 0 ? ofRules : ofChanges,
+    ...problem ? [{ field: "name", message: problem }] : [],
+  ];
   if (issues.length === 0) return plan;
   throw new VirtxError("invalid", `Backup ${source.backup.name} would not restore to a valid VM`, { issues });
 }

@@ -20,7 +20,7 @@ import type { LazyBackups } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 
 type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & {
-  readonly storage: Pick<Storage, "backupAlerts">;
+  readonly storage: Pick<Storage, "backupAlerts" | "restoreAlerts">;
   readonly backupServices: BackupServices;
   readonly associations: Pick<VmAssociations, "lacking">;
   readonly health?: Health | undefined;
@@ -169,6 +169,20 @@ export class BackupService implements LazyBackups {
       });
     }
     for (const alert of alerts) await (await storage.backups()).reviewIfGone(alert);
+  }
+
+  /** Reports the backups that any host has found intact, but with a definition that would not restore. */
+  async reportUnrestorableBackups(health: Health): Promise<void> {
+    const { alerts, more } = await this.#o.storage.restoreAlerts.read();
+    const reasons = alerts.map(({ reason }) => reason);
+    if (more > 0) reasons.push(`${more} more VMs have such backups; see virtx backup verify`);
+    if (reasons.length === 0) return health.clear("unrestorable backups");
+    health.report("unrestorable backups", {
+      code: "backup_unrestorable",
+      subject: "cluster",
+      reason: reasons.join("; "),
+    });
+    for (const alert of alerts) await (await this.backups()).restorability.reviewIfGone(alert);
   }
 
   /** The rules of this host's VMs. Undefined if the schedule need not run. */

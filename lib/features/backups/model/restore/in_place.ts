@@ -3,7 +3,13 @@
 import { disksCalled, namedDisk } from "../../../../model/definition/disk_names.ts";
 import type { BackupDisk } from "../../../../model/api.gen.ts";
 import { stemOf } from "../../../../model/definition/identity.ts";
-import { directoryIn, fileName, provisioningAt } from "../../../../model/definition/new_paths.ts";
+import { withNeededLimits } from "../../../../model/definition/recreation.ts";
+import {
+  directoryIn,
+  directoryName,
+  fileName,
+  provisioningAt,
+} from "../../../../model/definition/new_paths.ts";
 import { type DiskPairing, pairDisks } from "../../../../model/definition/saved_disks.ts";
 import { Firmware } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
@@ -75,7 +81,7 @@ export function planInPlace(
     }
     // The pool of a volume that the VM has lost may be gone, too.
     const pool = choice.pool ?? (!replaced && isVolume(like) ? SHARED_ROOT : undefined);
-    const path = restoredPath(like, { vmName: def.name, pool, mark, number }, disks);
+    const path = restoredPath(like, { vmName: directoryName(def.name), pool, mark, number }, disks);
     const copy = { ...restoredDisk(disk, backup, saved), path, prov: provisioningAt(path) };
     if (replaced) disks[present.indexOf(replaced)] = { ...copy, id: replaced.id, source: replaced.path };
     else disks.push(copy);
@@ -109,7 +115,10 @@ export function planInPlace(
     ...base === def ? [] : ["the VM gets the firmware that it had at the time of the backup"],
     ...keepsFirmware ? ["the UEFI variables and TPM state stay, because not all disks are restored"] : [],
   ];
-  return { vmdef: { ...base, genid: def.genid && "auto", osdisk, disks: others }, notes };
+  return {
+    vmdef: withNeededLimits({ ...base, genid: def.genid && "auto", osdisk, disks: others }, def),
+    notes,
+  };
 }
 
 /** The disks of a backup that only the user can pair, each with the disks of the VM that it may be. */

@@ -1,24 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Plans a restore that creates a VM: a deleted one again, or a copy. */
 import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
-import { isKeptDisk, isKeptNet } from "../../../../model/definition/kept.ts";
+import { isKeptNet } from "../../../../model/definition/kept.ts";
+import { directoryName } from "../../../../model/definition/new_paths.ts";
+import { withNeededLimits, withoutMedia, withoutUntrusted } from "../../../../model/definition/recreation.ts";
 import {
   copyNotes,
   inherited,
   withNewFiles,
   withOwnIdentity,
 } from "../../../../model/definition/second_vm.ts";
-import { DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
-import {
-  allDisks,
-  type CustomField,
-  type Disk,
-  isWritten,
-  namedDisks,
-  type Net,
-  type Vmdef,
-} from "../../../../model/vm.ts";
+import { type CustomField, isWritten, namedDisks, type Net, type Vmdef } from "../../../../model/vm.ts";
 import {
   type DiskChoice,
   disksOfThen,
@@ -54,21 +47,20 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
   const own = name === undefined
     ? { ...vmdef, genid: vmdef.genid && "auto" }
     : withOwnIdentity(inherited(vmdef, "copy"), name);
-  const whole = withNewFiles(own, disks, choice.pool);
-  const local = allDisks(whole).filter(isKeptDisk).map(({ path }) => path);
+  const whole = withoutUntrusted(withNewFiles(own, disks, choice.pool, name ?? directoryName(vmdef.name)));
   const custom = [...own.custom.filter((field) => added.every(({ name }) => name !== field.name)), ...added];
   return {
-    vmdef: {
-      ...withoutMedia(whole, local),
+    vmdef: withNeededLimits({
+      ...whole.def,
       nets: nets.filter((net) => !isKeptNet(net)).map((net) =>
         name === undefined ? net : forCopy(net, vmdef.nets)
       ),
       custom,
-    },
+    }),
     notes: [
       ...partialNotes(source, choice),
       ...doubtNotes(source),
-      ...local.map((path) => `${quoteIfNeeded(path)} is left out: it is in no pool`),
+      ...whole.notes,
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`
       ),
@@ -109,14 +101,4 @@ function forCopy(net: Net, originals: readonly Net[]): Net {
     ...extras.length > 0 && { extra_ips: extras },
     mac: "",
   };
-}
-
-/** Ejects or detaches the CDs and shared disks with these paths. */
-function withoutMedia(def: Vmdef, paths: readonly string[]): Vmdef {
-  const [osdisk = def.osdisk, ...disks] = allDisks(def).flatMap((disk): Disk[] => {
-    if (!paths.includes(disk.path)) return [disk];
-    const empty = { path: "", man: DiskManagement.unmanaged, prov: DiskProvisioning.none, size: 0 };
-    return disk.device === DiskDevice.cdrom ? [{ ...disk, ...empty }] : [];
-  });
-  return { ...def, osdisk, disks };
 }

@@ -129,7 +129,7 @@ export class DirectorySource implements Source {
       ...unknown,
       uuid: vm.uuid,
       name: importedName(vm.def.name || id),
-      cpus: (vm.def.cpudef?.sockets ?? 1) * (vm.def.cpudef?.cores ?? 1),
+      cpus: (vm.def.cpudef?.sockets ?? 1) * (vm.def.cpudef?.cores ?? 1) * (vm.def.cpudef?.threads ?? 1),
       memory: vm.def.memory?.total ?? 0,
       networks: [...new Set(vm.nics.map(networkName))],
       datastores: [...new Set(datastoresOf(vm))].filter(Boolean),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The disks that a replica gets as a VM of this cluster. */
-import { directoryIn, fileName, newPath } from "../../../../model/definition/new_paths.ts";
+import { directoryIn, directoryName, fileName, newPath } from "../../../../model/definition/new_paths.ts";
 import { validateDisk } from "../../../../model/definition/validate_disk.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import { errorMessage, ignoring, VirtxError } from "../../../../model/error.ts";
@@ -35,6 +35,7 @@ export async function choosePaths(
   { disks }: Point,
   departure: Departure | undefined,
 ): Promise<Record<string, string>> {
+  const directory = isRenamed ? name : directoryName(name);
   const paths = new Map<string, string>();
   const tried = new Set<string>();
   const take = async ({ key, pool }: ReplicaDisk, path: string | undefined): Promise<void> => {
@@ -49,11 +50,11 @@ export async function choosePaths(
   }
   for (const disk of isRenamed ? [] : disks) await take(disk, ifPlain(disk.path, disk.pool));
   for (const disk of disks) {
-    await take(disk, ifPlain(`${directoryIn(disk.pool, name)}/${fileName(disk.path)}`, disk.pool));
+    await take(disk, ifPlain(`${directoryIn(disk.pool, directory)}/${fileName(disk.path)}`, disk.pool));
   }
   for (const { key, pool } of disks) {
     while (!paths.has(key)) {
-      const path = newPath({ size: 1 }, name, tried, pool);
+      const path = newPath({ size: 1 }, directory, tried, pool);
       if (path === undefined) {
         throw new VirtxError("conflict", `no directory can be called "${name}"; use --name`);
       }

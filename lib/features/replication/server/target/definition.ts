@@ -8,6 +8,7 @@ import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../../../domain_xml/secrets.ts";
 import { withBootOrder } from "../../../../model/definition/boot_order.ts";
 import { isKeptNet } from "../../../../model/definition/kept.ts";
+import { withNeededLimits, withoutUntrusted } from "../../../../model/definition/recreation.ts";
 import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { validateVmdef } from "../../../../model/definition/validate.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
@@ -70,7 +71,9 @@ export async function planPromotion(
   const paths = await choosePaths(site, { vm, name, isRenamed: name !== sent.name }, point, departure);
   const choices = { name, networks, isSwitchover, paths };
   const { def, xml, warnings } = await localDefinition(site, vm, saved, point, choices, departure);
-  const issues = validateVmdef(withoutKeptNets(def)).map(({ field, message }) => `${field} ${message}`);
+  const issues = validateVmdef(withNeededLimits(withoutKeptNets(def))).map(({ field, message }) =>
+    `${field} ${message}`
+  );
   if (issues.length > 0) {
     throw new VirtxError("conflict", `its definition is not valid: ${issues.join("; ")}`);
   }
@@ -115,7 +118,7 @@ export async function localDefinition(
   const files = new Map(point.disks.map(({ key, path }) => [path, mapped(paths, key) ?? ""]));
   const { disks, warnings: ofDisks } = await arrivingDisks(site, { vm, sent, point }, files, past);
   const { nets, warnings: ofNets } = await arrivingNets(site, vm, sent, networks, past);
-  const equipped = { ...withDisks(sent, disks), nets };
+  const { def: equipped, notes: ofTrust } = withoutUntrusted({ ...withDisks(sent, disks), nets });
   const def = {
     ...withBootOrder(equipped, arrivingBootOrder(sent, equipped, departure)),
     name,
@@ -134,7 +137,7 @@ export async function localDefinition(
   const { xml, refusal, warning } = await hypervisor.schema.fit(whole.xml);
   if (refusal) throw new VirtxError("conflict", refusal);
   const notes = [warning, lockedScreensWarning(vm, xml)].flatMap((note) => note ?? []);
-  return { def: whole.def, xml, warnings: [...ofDisks, ...ofNets, ...whole.warnings, ...notes] };
+  return { def: whole.def, xml, warnings: [...ofDisks, ...ofNets, ...ofTrust, ...whole.warnings, ...notes] };
 }
 
 /** Adds the returning macvtap NICs of `def` to the checked XML. They are no reason to leave the VM down. */

@@ -75,7 +75,11 @@ Deno.test("damage stops restores and downloads, and is reported until it is repa
       assert.match(await alert(), new RegExp(`"web".* so ${base}, ${child} cannot be restored`));
       assert.deepEqual((await backups.list(vm)).map(({ flaw }) => flaw !== ""), [true, true]);
       await flip(base, file, at);
-      assert.deepEqual(await backups.verify(vm), { verified: [base, child], unchecked: [] });
+      assert.deepEqual(await backups.verify(vm), {
+        verified: [base, child],
+        unchecked: [],
+        unrestorable: [],
+      });
       assert.equal(await alert(), "");
     }
   }
@@ -118,7 +122,7 @@ Deno.test("a backup without checksums restores, and is marked with those based o
   );
   await Deno.remove(path(name, `${IMAGE}.sums`));
   const child = await scene.addChild(name);
-  assert.deepEqual(await backups.verify(vm), { verified: [], unchecked: [name, child] });
+  assert.deepEqual(await backups.verify(vm), { verified: [], unchecked: [name, child], unrestorable: [] });
   assert.equal((await scene.download(child)).bytes.indexOf(0), 1 << 20);
   await scene.restore(child);
   await scene.io("/vms/ds/new.raw", "read -P 1 0 1M");

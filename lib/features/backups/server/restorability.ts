@@ -1,0 +1,88 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Finds out ahead of a disaster whether the definitions in backups would restore. */
+import { logFailure } from "../../../diagnostics/defect.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { IMAGES_ROOT } from "../../../model/paths.ts";
+import { type Backup, BACKUP_XML, restoredFrom } from "../../../model/storage/backup.ts";
+import { type BackupPlace, rootIn } from "../../../storage/backups/layout.ts";
+import { fittedToLibvirt, planRestore } from "../../../vm/changes/restoring.ts";
+import type { BackupsOptions } from "./backups.ts";
+import { validPlan } from "./restores.ts";
+
+/** Why each backup would not restore, by its name. */
+export type Refusals = ReadonlyMap<string, string>;
+
+/**
+ * Plans the restore of a deleted VM, with the restore's own code. It leaves out what changes from day to day,
+ * such as free space and names that are taken.
+ */
+export class Restorability {
+  constructor(
+    private readonly o: Pick<
+      BackupsOptions,
+      "hypervisor" | "monitor" | "storage" | "store" | "shared" | "log"
+    >,
+  ) {}
+
+  /** Checks some backups of a VM in a pool, and raises or clears the alert about them. */
+  async review(vm: string, pool: string, chosen: readonly Backup[]): Promise<Refusals> {
+    const { storage: { restoreAlerts }, store, log } = this.o;
+    // An alert is about all of them.
+    const hasAlert = await restoreAlerts.text(vm, pool) !== undefined;
+    const backups = hasAlert ? await store.describe(await store.list(vm, [pool])) : chosen;
+    const refusals = await this.#refusals(backups);
+    const last = backups.findLast(({ name }) => refusals.has(name));
+    if (last === undefined && !hasAlert) return refusals;
+    const others = refusals.size > 1 ? ` and ${refusals.size - 1} more` : "";
+    const alert = last && {
+      name: last.name,
+      reason: `backup ${last.name}${others} of VM "${last.vmdef.name}" in ${pool} would not restore: ` +
+        refusals.get(last.name),
+    };
+    await restoreAlerts.put(vm, pool, alert).catch((error) =>
+      logFailure(log, "warn", "cannot update the alert about unrestorable backups", error, { vm, pool })
+    );
+    return refusals;
+  }
+
+  /** Updates an alert whose backup has been deleted. */
+  async reviewIfGone(place: BackupPlace): Promise<void> {
+    const { store, storage } = this.o;
+    const { vm, pool } = place;
+    // A local pool of another host may have the same path.
+    if (!store.pools.includes(pool) || storage.pools.isLocal(`${IMAGES_ROOT}/${rootIn(pool)}`)) return;
+    const backup = await store.read(place);
+    if (backup === undefined || backup.isExpired) await this.review(vm, pool, []);
+  }
+
+  async #refusals(backups: readonly Backup[]): Promise<Refusals> {
+    const refusals = new Map<string, string>();
+    // Most backups of a VM have the same definition.
+    const verdicts = new Map<string, string | undefined>();
+    for (const backup of backups.filter(({ flaw }) => flaw === "")) {
+      const stored = await this.o.store.read(backup);
+      if (stored === undefined) continue;
+      const paths = backup.disks.map(({ path, bytes }) => [path, bytes]);
+      const key = JSON.stringify([backup.vmdef, paths, stored.manifest.checksums?.[BACKUP_XML]]);
+      if (!verdicts.has(key)) verdicts.set(key, await this.#refusal(backup));
+      const reason = verdicts.get(key);
+      if (reason !== undefined) refusals.set(backup.name, reason);
+    }
+    return refusals;
+  }
+
+  async #refusal(backup: Backup): Promise<string | undefined> {
+    const { hypervisor, monitor } = this.o;
+    try {
+      const def = validPlan({ backup, backups: [backup] }, {}).vmdef;
+      const from = restoredFrom(def) ?? { vm: backup.vm, name: backup.name, disk: 0 };
+      const target = { uuid: backup.vm, def, context: monitor.context(def.firmware) };
+      await fittedToLibvirt(hypervisor, await planRestore(this.o, from, target), def);
+    } catch (error) {
+      if (!(error instanceof VirtxError)) throw error;
+      if (error.code === "no_such_backup") return undefined; // it has just been deleted
+      if (error.kind !== "invalid" && error.kind !== "conflict") throw error;
+      return error.issues.map(({ field, message }) => `${field} ${message}`).join("; ") || error.message;
+    }
+  }
+}
