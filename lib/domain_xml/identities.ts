@@ -16,6 +16,7 @@ import {
   LABEL,
   stemOf,
 } from "../model/definition/identity.ts";
+import { SKIP_BACKUP_ID } from "../model/storage/backup.ts";
 import { allDisks, type Vmdef } from "../model/vm.ts";
 import { given } from "../std/given.ts";
 import { isSameData } from "../std/json.ts";
@@ -60,6 +61,7 @@ export function readIdentities(domain: XmlElement): Identities {
         id,
         ...LABEL.test(label) && { label },
         ...attribute(entry, "keep") === "yes" && { keep: true },
+        ...attribute(entry, SKIP_BACKUP_ID) === "yes" && { skip_backup: true },
         ...given({ origin: attribute(entry, "origin") }),
       });
     }
@@ -93,8 +95,9 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
   // With another epoch, a later device in the place of one that is gone derives another ID.
   const epoch = digest(trimmedText(child(domain, "uuid")), attribute(record, "epoch") ?? "", seed);
   const entries = nodes.flatMap((node, position) => {
-    const { id = addedId(epoch, String(position)), label, origin, keep } = wanted.get(node) ?? {};
-    if (node.name === "disk") return [diskEntry(node, { id, label, origin, keep })];
+    const { id = addedId(epoch, String(position)), label, origin, keep, skip_backup } = wanted.get(node) ??
+      {};
+    if (node.name === "disk") return [diskEntry(node, { id, label, origin, keep, skip_backup })];
     if (label !== undefined) requireMac(domain, node);
     // Its ID follows from the address that libvirt chooses.
     return macIn(node) === "" ? [] : [element("device", { id, label, key: digest(keyOf(node)) })];
@@ -106,8 +109,8 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
 export function identitiesIn(def: Vmdef, domain: XmlElement, disks: readonly XmlElement[]): Identities {
   const pairs = (nodes: readonly XmlElement[], devices: readonly Identity[]) =>
     nodes.map((node, at) => {
-      const { id, label, origin, keep } = devices[at] ?? {};
-      return [node, { id, label, origin, keep }] as const;
+      const { id, label, origin, keep, skip_backup } = devices[at] ?? {};
+      return [node, { id, label, origin, keep, skip_backup }] as const;
     });
   const nics = children(child(domain, "devices"), "interface");
   // The placeholder for a missing OS disk has no element.
@@ -118,7 +121,7 @@ export function identitiesIn(def: Vmdef, domain: XmlElement, disks: readonly Xml
 }
 
 /** The disks of other tools get no mark, because virtxd changes in them only what it is asked to. */
-function diskEntry(node: XmlNode, identity: Identity): XmlElement {
+function diskEntry(node: XmlNode, { skip_backup, ...identity }: Identity): XmlElement {
   const driver = node.child("driver");
   if (isOwnAlias(aliasOf(node)) && !isDrive(node) && attribute(driver, MARK) === undefined) {
     driver?.set(MARK, "off");
@@ -129,6 +132,7 @@ function diskEntry(node: XmlNode, identity: Identity): XmlElement {
   return element("device", {
     ...identity,
     keep: identity.keep ? "yes" : undefined,
+    [SKIP_BACKUP_ID]: skip_backup ? "yes" : undefined,
     key: digest(keyOf(node)),
     ...place,
   });

@@ -52,6 +52,8 @@ export interface Disk {
   readonly label?: string | undefined;
   /** Whether it outlives its VM; see definition/kept_disks.ts. A setting. */
   readonly keep?: boolean | undefined;
+  /** Whether backups leave it out. A setting. */
+  readonly skip_backup?: boolean | undefined;
   /** The image from which it was made, if that is known. Like the ID, only a host writes it. */
   readonly origin?: string | undefined;
   /** Below /vms/ds, where the extension decides the format, a block device below /dev, or `iscsi://…`. */

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Domains in the styles of virt-manager, OpenStack and Unraid, each with something that virtxd would not write. */
+/** Domains in the styles of virt-manager, OpenStack and Unraid, each unlike those that virtxd writes. */
 
 export interface ForeignDomain {
   /** Its name in libvirt. */

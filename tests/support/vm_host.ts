@@ -154,6 +154,7 @@ export class VmHost implements AsyncDisposable {
       });
       const backupService = new BackupService({
         ...vms.primitives,
+        index: vms.index,
         backupServices: forBackups,
         health: more.health,
         ...{ hypervisor, monitor, inventory, storage, clock, log, fault },

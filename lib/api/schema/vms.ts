@@ -134,6 +134,7 @@ export const Disk = z.strictObject({
   readonly: flag(`The guest only reads the file, and other VMs can do the same. ${KEPT}`).optional(),
   keep: flag(`The disk outlives its VM, for the next one of that name. It needs a name itself. ${KEPT}`)
     .optional(),
+  skip_backup: flag(`Backups leave it out, and a restore in place leaves it alone. ${KEPT}`).optional(),
   detect_zeroes: flag(`Zeros that the guest writes take no space. ${KEPT}`).optional(),
   serial: text(`The serial number that the guest sees; empty: none. ${KEPT}`).optional(),
   image: text("Only in requests: a new file gets the content of the image with this name (GET /images)")

@@ -73,7 +73,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
       "size=20GiB creates a disk, path=/vms/ds/x.qcow2 uses an existing one; also: name=data, pool=fast, " +
       "bus=, device=cdrom, prov=thick, iops=500, bandwidth=100MiB, discard=yes, cache=writeback, " +
       "aio=native, detect_zeroes=yes, iothread=no, serial=, image=, readonly=yes (to share it with other VMs), " +
-      "keep=yes (to outlive the VM)",
+      "keep=yes (to outlive the VM), skip-backup=yes",
   },
   {
     name: "cdrom",

@@ -221,10 +221,11 @@ const DEVICES: Readonly<Record<Audience, { readonly disks: Kind<Disk>; readonly 
 
 /** How the host reads, writes and keeps a disk, in words. */
 export function cachingWords(
-  { cache = "none", aio = "auto", detect_zeroes, iothread, readonly, keep }: Partial<Disk>,
+  { cache = "none", aio = "auto", detect_zeroes, iothread, readonly, keep, skip_backup }: Partial<Disk>,
 ): Words {
   return {
     ...(keep && { "keep": "outlives the VM" }),
+    ...(skip_backup && { "backups": "not backed up" }),
     ...(readonly && { "access": "read-only" }),
     ...(iothread === false && { "iothread": "no I/O thread" }),
     ...(cache !== "none" && { "cache": `cache ${cache}` }),

@@ -52,7 +52,7 @@ export const SWITCHES: ReadonlyMap<string, boolean> = new Map(
 /** Gives the values of a disk or an interface the types that they have in a file. */
 function typed(table: Readonly<Record<string, string>>): Readonly<Record<string, unknown>> {
   const valueOf = (key: string, text: string) => {
-    if (/^(keep|discard|read-?only|linked|iothread|detect.zeroes)$/.test(key)) {
+    if (/^(keep|skip.backup|discard|read-?only|linked|iothread|detect.zeroes)$/.test(key)) {
       return SWITCHES.get(text) ?? text;
     }
     if (/^(firewall|extra.ips)$/.test(key)) return text === "none" ? [] : text.split("+");

@@ -30,7 +30,6 @@ export function importedDefinition(
   const base = { ...renamed, osdisk, disks, ...!isConnected && { nets: [], vlanid: 0 } };
   // The NICs arrive as flags, but the VM has had them, so limits of shape only apply to the other changes.
   const nets = nics.map(({ network, ...nic }) => ({
-    mac: "",
     ...nic,
     name: network,
     nettype: NetType.bridge,

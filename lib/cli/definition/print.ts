@@ -116,6 +116,7 @@ function diskTree(disk: Disk): unknown {
       cache: disk.cache,
       aio: disk.aio,
       keep: disk.keep,
+      skip_backup: disk.skip_backup,
       detect_zeroes: disk.detect_zeroes,
       iothread: disk.iothread,
     }),

@@ -40,6 +40,12 @@ export function planEdit(live: string, before: string, after: string): readonly 
   if (isKeepChanged) {
     steps.push({ key: "keep", field: "disks", what: "change which disks outlive it", remedy: [] });
   }
+  const isSkipChanged = allDisks(old.def).some(({ id, skip_backup }) =>
+    allDisks(wanted.def).some((disk) => disk.id === id && disk.skip_backup !== skip_backup)
+  );
+  if (isSkipChanged) {
+    steps.push({ key: "skip_backup", field: "disks", what: "change which disks are backed up", remedy: [] });
+  }
   const devices = ({ def }: Machine) => ({ disks: allDisks(def), nets: def.nets });
   for (const [field, kind] of [["disks", "disks"], ["nets", "NICs"]] as const) {
     const isRenamed = devices(old)[field].some(({ id, label }) =>

@@ -39,6 +39,7 @@ export const backupsFeature: ServerFeature<BackupService> = {
     const { clock, log, health, metrics, fault } = host.context;
     const service = new BackupService({
       ...vms.primitives,
+      index: vms.index,
       backupServices: clusterServices(host),
       hypervisor,
       monitor,
@@ -86,7 +87,15 @@ export const backupsFeature: ServerFeature<BackupService> = {
       scheduling,
       requireEverywhere,
     });
-    addBackupJobOperations(endpoints, { ...objects, inventory, runsJobs, clock, runs, requireEverywhere });
+    addBackupJobOperations(endpoints, {
+      ...objects,
+      inventory,
+      runsJobs,
+      clock,
+      runs,
+      requireEverywhere,
+      skippedDisks: () => service.skippedDisks(),
+    });
     addBackupTargetOperations(endpoints, { ...objects, offsite, tracking, signer, catchUp });
   },
 };

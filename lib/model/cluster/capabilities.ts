@@ -31,6 +31,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "shared_ca", securedOnly: true },
   // It signs the definitions that it records on the shared storage.
   { name: "signed_definitions", securedOnly: true },
+  // It leaves the disks with `skip_backup` out of its backups.
+  { name: "skip_backup" },
   // It gives guests the user-data of their definitions.
   { name: "user_data" },
 ];

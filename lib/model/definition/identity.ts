@@ -3,7 +3,7 @@
 import type { DiskManagement } from "../enums.ts";
 import type { Disk, Vmdef } from "../vm.ts";
 
-export type Identity = Pick<Disk, "id" | "label" | "origin" | "keep">;
+export type Identity = Pick<Disk, "id" | "label" | "origin" | "keep" | "skip_backup">;
 
 export const DEVICE_ID = /^[0-9a-z]{1,32}$/;
 

@@ -77,6 +77,7 @@ function normaliseDisk(loose: Loose<Disk>): Disk {
       aio: loose?.aio,
       iothread: loose?.iothread,
       keep: loose?.keep,
+      skip_backup: loose?.skip_backup,
       detect_zeroes: loose?.detect_zeroes,
       serial: loose?.serial,
     }),

@@ -27,6 +27,7 @@ const OF_VM: Neutral<Vmdef> = {
 const OF_DISK: Neutral<Disk> = {
   label: "",
   keep: false,
+  skip_backup: false,
   iops: 0,
   bandwidth: 0,
   discard: false,

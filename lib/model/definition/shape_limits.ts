@@ -8,7 +8,7 @@
  * another VM, escapes no quota, and causes no unbounded work.
  */
 import type { FieldIssue } from "../error.ts";
-import { CUSTOM_VALUE_MAX, MEMORY_MAX_MIB, RELAXED_ITEMS_MAX, SHOWN_NAME_MAX } from "../limits.ts";
+import { CUSTOM_VALUE_MAX, MEMORY_MAX_MIB, RELAXED_ITEMS_MAX, SHOWN_NAME_MAX, VLAN_MAX } from "../limits.ts";
 import { networkOf } from "../network.ts";
 import { IMAGES_ROOT, isBelow } from "../paths.ts";
 import { textProblem } from "../rules.ts";
@@ -40,15 +40,18 @@ function isLimitOfVm(field: string, def: Vmdef): boolean {
       return (memory.max ?? 0) >= memory.total;
     case "disks":
     case "nets":
+      return def[field].length <= RELAXED_ITEMS_MAX;
     case "cpu_features":
     case "boot_order":
-      return (def[field]?.length ?? 0) <= RELAXED_ITEMS_MAX;
+      return (def[field] ?? []).every((word, at) =>
+        at < RELAXED_ITEMS_MAX && /^[+-]?\w[\w.-]{0,63}$/.test(word)
+      );
     case "serial_ports":
       return (def.serial_ports ?? 0) > 0 && (def.serial_ports ?? 0) <= RELAXED_ITEMS_MAX;
     case "smbios":
       return !Object.values(def.smbios ?? {}).flat().some(looksLikePath);
     default:
-      return ["description", "network_boot", "cpu_pin", "cpu_shares", "cpu_quota"].includes(field);
+      return ["description", "network_boot", "cpu_shares", "cpu_quota"].includes(field);
   }
 }
 
@@ -80,7 +83,12 @@ function isLimitOfNet(part: string, net: Net | undefined): boolean {
   if (net === undefined) return false;
   if (part === "bandwidth" || part === "queues") return true;
   if (networkOf(net) !== undefined) return false;
-  if (part !== "name") return ["mac", "vlan", "trunk", "mtu"].includes(part);
+  // libvirt reads other spellings too, which the search for another VM's address would miss.
+  if (part === "mac") return /^[0-9a-f]{2}(:[0-9a-f]{2}){5}$/.test(net.mac);
+  if (part === "vlan" || part === "trunk") {
+    return [net.vlan ?? 0, ...net.trunk ?? []].every((id) => id >= 0 && id <= VLAN_MAX + 1);
+  }
+  if (part !== "name") return part === "mtu";
   return !isKeptNet(net) && /^(?!\.{1,2}$)[^/]+$/.test(net.name) &&
     textProblem(net.name, SHOWN_NAME_MAX) === undefined;
 }

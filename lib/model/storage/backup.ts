@@ -6,7 +6,7 @@ import { type Keep, retained } from "./retention.ts";
 import { pathProblem } from "../rules.ts";
 import type { Consistency } from "./snapshot.ts";
 import { isUuid } from "../uuid.ts";
-import { allDisks, type CustomField, isWritten, type Vmdef } from "../vm.ts";
+import { allDisks, type CustomField, type Disk, isWritten, type Vmdef } from "../vm.ts";
 
 /** The most backups that a restore has to read: a full one, and the incremental ones after it. */
 export const BACKUP_CHAIN_MAX = 30;
@@ -105,12 +105,31 @@ export function restoredFrom({ osdisk, disks }: Vmdef): BackedUpDisk | undefined
   return parseBackupId([osdisk, ...disks].find(({ backup }) => backup)?.backup ?? "");
 }
 
-/** The paths of the writable disks that a backup has left out. If there are any, it is partial. */
-export function omittedDisks(
-  { vmdef, disks }: { readonly vmdef: Vmdef; readonly disks: readonly Pick<BackupDisk, "path">[] },
-): readonly string[] {
-  return allDisks(vmdef).filter(isWritten).map(({ path }) => path)
-    .filter((path) => disks.every((saved) => saved.path !== path));
+/** Marks a disk with `skip_backup` in the domain XML, and its VM in the index of definitions. */
+export const SKIP_BACKUP_ID = "skip-backup";
+
+/** Whether backups leave out a disk that they would otherwise copy. */
+export function isSkipped(disk: Disk): boolean {
+  return disk.skip_backup === true && isWritten(disk);
+}
+
+interface BackupContent {
+  readonly vmdef: Vmdef;
+  readonly disks: readonly Pick<BackupDisk, "path">[];
+}
+
+/** The paths of the disks that a backup should have, but has left out. If there are any, it is partial. */
+export function omittedDisks(backup: BackupContent): readonly string[] {
+  return absentDisks(backup).filter((disk) => !isSkipped(disk)).map(({ path }) => path);
+}
+
+/** The paths of the disks that a backup lacks because of their `skip_backup`. */
+export function skippedDisks(backup: BackupContent): readonly string[] {
+  return absentDisks(backup).filter(isSkipped).map(({ path }) => path);
+}
+
+function absentDisks({ vmdef, disks }: BackupContent): readonly Disk[] {
+  return allDisks(vmdef).filter((disk) => isWritten(disk) && disks.every(({ path }) => path !== disk.path));
 }
 
 /** The space that backups take in their pools. */

@@ -68,6 +68,7 @@ function diskSettings({ device: disk, setting }: Titled<Disk>): readonly Setting
     onOff("detect_zeroes", "Detect zeros", disk.detect_zeroes),
     onOff("iothread", "I/O thread", disk.iothread ?? true),
     onOff("keep", "Keep it when the VM is deleted (needs a name)", disk.keep),
+    onOff("skip-backup", "Leave it out of backups", disk.skip_backup),
     onOff("readonly", "Read-only", disk.readonly),
   ];
 }

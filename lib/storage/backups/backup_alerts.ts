@@ -21,7 +21,7 @@ const AlertSchema = z.object({
 });
 type Alert = z.infer<typeof AlertSchema>;
 
-/** An index of the backups with one kind of fault on the shared storage, so that every host reports them without a scan. */
+/** An index of faulty backups on the shared storage, so that every host reports them without a scan. */
 export class BackupAlerts {
   readonly #directory: AtomicDirectory;
 

@@ -7,7 +7,7 @@ import { withKeptSettings } from "../../model/definition/settings.ts";
 import { Firmware } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { variablesPath } from "../../model/paths.ts";
-import { restoredFrom } from "../../model/storage/backup.ts";
+import { isSkipped, restoredFrom } from "../../model/storage/backup.ts";
 import { allDisks, isWritten, outlivesVm, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
@@ -69,12 +69,14 @@ export function upgradeObstacles(
   if (restoredFrom(def)) return [];
   // Older hosts run a VM with threads, so one that has them stays movable. They only cannot restore it.
   const gainsThreads = def.cpudef.threads > 1 && (old?.cpudef.threads ?? 1) === 1 && !hasExisted;
+  const gainsSkip = allDisks(def).some(isSkipped) && !(old && allDisks(old).some(isSkipped)) && !hasExisted;
   const added = neededCapabilities(def).filter(({ isIn }) => !old || !isIn(old));
   return obstacles({
     os: profileOf(def.os) && def.os !== old?.os && awaitedUpgrade(hostsWithout, `the OS ${def.os}`),
     firmware: old && changesFirmware(def, old) && awaitedUpgrade(hostsWithout, "a change of firmware"),
     "cpudef.threads": gainsThreads &&
       awaitedUpgrade(hostsWithout, "more than one thread per core", "cpu_threads"),
+    skip_backup: gainsSkip && awaitedUpgrade(hostsWithout, "a disk with skip-backup", "skip_backup"),
     ...Object.fromEntries(
       added.map(({ field, what, capability }) => [field, awaitedUpgrade(hostsWithout, what, capability)]),
     ),

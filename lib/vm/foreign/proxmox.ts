@@ -58,7 +58,8 @@ export function readProxmox(text: string, devices?: readonly string[]): ForeignV
     reportRest(key, /^(|file|size|format|media|backup|iothread|discard|serial)$/);
     const bus = key.startsWith("virtio") ? DiskBus.virtioBlk : key.startsWith("scsi") ? scsi : DiskBus.sata;
     const discard = disk.get("discard") === "on" || undefined;
-    return [{ ...place, bus, ...given({ discard, serial: disk.get("serial") }) }];
+    const skip_backup = /^(0|no|off|false)$/i.test(disk.get("backup") ?? "") || undefined;
+    return [{ ...place, bus, ...given({ discard, skip_backup, serial: disk.get("serial") }) }];
   });
   const nics = keys(/^net\d+$/).map((key) => {
     const net = options(key), [type = "", mac = ""] = [...net].find(([, value]) => value.includes(":")) ?? [];

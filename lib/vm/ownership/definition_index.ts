@@ -4,6 +4,7 @@ import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { addressBits, staticAddresses } from "../../model/definition/cloud_init.ts";
+import { SKIP_BACKUP_ID } from "../../model/storage/backup.ts";
 import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -308,6 +309,8 @@ export class DefinitionIndex {
       ...def?.cloud_init_secret ? [`secret ${def.cloud_init_secret}`] : [],
       ...networkIdsIn(xml),
       ...xml.includes("iscsi") ? ["iscsi"] : [],
+      // Older hosts have no such disks, so their indexes stay valid.
+      ...xml.includes(SKIP_BACKUP_ID) ? [SKIP_BACKUP_ID] : [],
     ];
     return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), named: pathsIn(xml), run };
   }

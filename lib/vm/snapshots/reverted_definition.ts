@@ -44,8 +44,11 @@ export function savedDefinition(
     );
     const found = attached ?? tree.retained?.[held ?? ""];
     if (found) {
+      // A revert must not silently take a disk out of the backups.
+      const { skip_backup: _, ...settings } = disk;
       return [{
-        ...disk,
+        ...settings,
+        ...attached?.skip_backup && { skip_backup: true },
         path: attached?.path ?? held ?? "",
         id: found.id,
         man: found.man,

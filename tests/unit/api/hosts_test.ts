@@ -127,6 +127,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
     "ownership_records",
     "retained_disks",
     "sample",
+    "skip_backup",
     "user_data",
   ]);
   assert.deepEqual(listed(cluster.host(1).uuid), ["ownership_records"]);

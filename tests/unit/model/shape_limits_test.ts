@@ -59,6 +59,8 @@ Deno.test("relaxed_limits lifts no rule that guards the host, other VMs or a quo
     ["nets[0].name", { nets: [{ ...NIC, name: "direct:eth0" }] }],
     ["nets[0].name", { nets: [{ ...NIC, name: "a/b", nettype: NetType.network }] }],
     ["nets[0].vlan", { nets: [{ ...NIC, name: "vtx.lan", vlan: 7 }] }],
+    ["nets[0].mac", { nets: [{ ...NIC, mac: "52:54:0:0:0:1" }] }],
+    ["cpu_features", { cpu_features: ["+a,b"] }],
     ["nets", { nets: Array(256).fill(NIC) }],
     ["cpudef", { cpudef: { ...cpudef, cores: 4096, threads: 2 } }],
     ["cpudef.model", { cpudef: { ...cpudef, model: "a b" } }],

@@ -60,7 +60,7 @@ Deno.test("a VM may keep what breaks a rule, but cannot be given more of it", ()
   assert.deepEqual(after({ nets: [net({ name: "user:", nettype: 1, mac: "52:54:00:00:00:02" })] }), [
     "nets[0].name",
   ]);
-  assert.deepEqual(validateVmdef(foreign).length, 7);
+  assert.deepEqual(validateVmdef(foreign).length, 6);
 
   const disks = Array.from({ length: 25 }, (_, n) => disk(`/vms/ds/${n}.raw`));
   const crowded = (disks: Vmdef["disks"]) => ({ ...SMALL_VMDEF, disks });

@@ -11,6 +11,8 @@ import { isForPeople } from "../../../cli/output/format.ts";
 import { counted } from "../../../cli/output/human.ts";
 import { countOf } from "../../../cli/output/units.ts";
 import { eitherFlag } from "../../../cli/changes/either_flag.ts";
+import { sanitize } from "../../../cli/output/sanitize.ts";
+import { isInvalid } from "../../../model/error.ts";
 
 /** `backup job set`. */
 export async function set(context: Context, input: Input): Promise<ExitCode> {
@@ -46,12 +48,18 @@ export async function list({ cluster, printer, err, options }: Context): Promise
 }
 
 /** `backup job uncovered`. */
-export async function uncovered({ cluster, printer }: Context): Promise<ExitCode> {
+export async function uncovered({ cluster: connect, printer, err, options }: Context): Promise<ExitCode> {
+  const cluster = await connect();
+  const { uncovered, skipped = [] } = await cluster.call("GET /backup-jobs", { query: { skipped: true } })
+    .catch((error) => isInvalid(error) ? cluster.call("GET /backup-jobs") : Promise.reject(error)); // an older host
   await printer.list({
     name: ({ name }) => name,
     columns: [{ heading: "NAME", text: ({ name }) => name }, { heading: "UUID", text: ({ uuid }) => uuid }],
     record: (vm) => ({ ...vm }),
-  }, (await (await cluster()).call("GET /backup-jobs")).uncovered);
+  }, uncovered);
+  for (const { name, disks } of options.quiet ? [] : skipped) {
+    err.line(sanitize(`The backups of ${name} skip ${disks.join(" and ")}.`));
+  }
   return ExitCode.ok;
 }
 

@@ -11,6 +11,7 @@ import {
   omittedDisks,
   omittedPaths,
   partialText,
+  skippedDisks,
   usedMiB,
 } from "../../../model/storage/backup.ts";
 import type { Context } from "../../../cli/core/command.ts";
@@ -97,6 +98,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       partial: omittedPaths(backup).length > 0,
       omitted_files: backup.omitted_files ?? [],
       checksums: backup.checksums ?? false,
+      skipped: skippedDisks(backup),
       verified: instantOrNull(backup.verified ?? 0),
       test: backup.test ? { ...backup.test, time: instantOrNull(backup.test.time) } : null,
       vmdef: definitionTree(backup.vmdef),

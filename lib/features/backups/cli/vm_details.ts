@@ -3,7 +3,7 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { ASIDE_MS } from "../../../client/optional.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { age, instant } from "../../../cli/output/human.ts";
-import { type Backup, omittedDisks, partialText } from "../../../model/storage/backup.ts";
+import { type Backup, omittedDisks, partialText, skippedDisks } from "../../../model/storage/backup.ts";
 import type { ExtraDetails } from "../../../cli/core/extra_details.ts";
 import { readList } from "../client/backup_lists.ts";
 
@@ -37,6 +37,7 @@ function lastBackup(backups: readonly Backup[], now: number, unknown?: string): 
   return [
     `${good.name}, ${age(good.taken, now)} ago`,
     partialText(good, backups),
+    skippedDisks(good).length > 0 && `skips ${skippedDisks(good).join(" and ")}`,
     good !== backups.at(-1) && "later ones are damaged",
   ].filter(Boolean).join("; ");
 }

@@ -24,6 +24,7 @@ import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
 import { JOB_VMS_CAPABILITY, type JobRuns } from "../server/job_runs.ts";
 import { JobRunSchema } from "../schema/job_runs.ts";
+import type { SkippedDisks } from "../server/skipped_disks.ts";
 
 const OptionsSchema = JobSettingsSchema.extend({ ...RETENTION_FIELDS, selector: SelectorSchema.strict() })
   .partial().strict().openapi("BackupJobOptions");
@@ -35,19 +36,24 @@ const ListSchema = z.object({
   ),
   uncovered: z.array(z.object({ uuid: Uuid, name: text("Its name") }))
     .openapi({ description: "The VMs with neither a job nor a schedule of their own" }),
+  skipped: z.array(z.object({ uuid: Uuid, name: text("Its name"), disks: z.array(text("A path")) }))
+    .optional().openapi({ description: "With skipped: the other VMs that have disks with skip_backup" }),
 }).openapi("BackupJobList");
 
 /** Operations on backup jobs. Any host answers. */
 export function addBackupJobOperations(
   endpoints: Endpoints,
-  { backupJobs, backupTargets, inventory, clock, runsJobs, runs, requireEverywhere }: BackupObjects & {
-    readonly inventory: Inventory;
-    readonly clock: Clock;
-    readonly runs: JobRuns;
-    readonly requireEverywhere: (capability: string, what: string) => void;
-    /** False for a host of an older version. */
-    readonly runsJobs: (host: string) => boolean;
-  },
+  { backupJobs, backupTargets, inventory, clock, runsJobs, runs, requireEverywhere, skippedDisks }:
+    & BackupObjects
+    & {
+      readonly skippedDisks: () => Promise<readonly SkippedDisks[]>;
+      readonly inventory: Inventory;
+      readonly clock: Clock;
+      readonly runs: JobRuns;
+      readonly requireEverywhere: (capability: string, what: string) => void;
+      /** False for a host of an older version. */
+      readonly runsJobs: (host: string) => boolean;
+    },
 ): void {
   const edits = new JobEdits<StoredJob>("backup", clock);
   const changing = {
@@ -65,9 +71,13 @@ export function addBackupJobOperations(
     path: "/backup-jobs",
     tag: "Backups",
     summary: "List the backup jobs, and the VMs that none covers",
+    query: z.object({
+      skipped: z.enum(["true", "false"]).optional()
+        .openapi({ description: "Also search all definitions for disks that backups leave out" }),
+    }),
     answers: { 200: { description: "Sorted by name", schema: ListSchema } },
     failures: ["conflict", "storage", "unavailable", "timeout"],
-  }, async () => {
+  }, async ({ query }) => {
     const jobs = await endpoints.onStorage("list the backup jobs", () => backupJobs.all());
     const { nextRun } = await import("../../../model/storage/calendar.ts"), covered = new Set<string>();
     const items = Array.from(jobs.values(), (job) => {
@@ -79,7 +89,17 @@ export function addBackupJobOperations(
       !covered.has(uuid) && !backupRuleOf(custom)
     )
       .map(({ uuid, name }) => ({ uuid, name }));
-    return respondJson(200, { items: items.sort(byName), uncovered: uncovered.sort(byName) });
+    const listed = new Set(uncovered.map(({ uuid }) => uuid));
+    const skipped = query.skipped === "true"
+      ? (await endpoints.onStorage("search the definitions", skippedDisks)).filter(({ uuid }) =>
+        !listed.has(uuid)
+      )
+      : undefined;
+    return respondJson(200, {
+      items: items.sort(byName),
+      uncovered: uncovered.sort(byName),
+      skipped: skipped?.sort(byName),
+    });
   });
 
   addObjectEdit(endpoints, {

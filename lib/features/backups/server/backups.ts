@@ -19,6 +19,7 @@ import {
   type BackupOptions,
   backupRuleOf,
   describeDamage,
+  isSkipped,
   omittedDisks,
   omittedFilesText,
 } from "../../../model/storage/backup.ts";
@@ -228,7 +229,7 @@ export class Backups implements BackupUseCases {
       await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
       await holders.require(uuid, verb, DRY_RUN);
       await onStorage(`Cannot ${what}`, async () => {
-        const paths = this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
+        const paths = await this.#chosenDisks(uuid, original?.xml ?? await hypervisor.liveXml(uuid), exclude);
         const place = await store.plan(uuid, pool, clock());
         if (quota !== undefined) await this.#requireMeasurable(pool);
         // Only QEMU can tell how much of a guest's disks it would copy.
@@ -526,7 +527,7 @@ export class Backups implements BackupUseCases {
     const abandoned: Pick<BackupPlace, "pool" | "name">[] = [];
     await this.close(uuid, abandoned);
     const live = original?.xml ?? await hypervisor.liveXml(uuid);
-    const paths = this.#chosenDisks(uuid, live, request.exclude, control);
+    const paths = await this.#chosenDisks(uuid, live, request.exclude, control);
     const earlier = await store.history(uuid, request.pool);
     const previous = await earlier.at(-1)?.read();
     const place = await store.plan(uuid, request.pool, clock(), earlier);
@@ -580,22 +581,29 @@ export class Backups implements BackupUseCases {
   }
 
   /** The disks that a backup copies. Every kind of backup, and its dry run, gets them from here. */
-  #chosenDisks(
+  async #chosenDisks(
     uuid: string,
     xml: string,
     exclude: readonly string[],
     control?: OperationControl,
-  ): readonly string[] {
+  ): Promise<readonly string[]> {
+    // A guest's XML has the settings of its start.
+    const definition = await this.#o.hypervisor.definition(uuid);
     const all = writtenDisks(xml);
     const unknown = exclude.find((path) => !all.includes(path));
     if (unknown !== undefined) throw new VirtxError("invalid", `it has no disk "${unknown}" to leave out`);
-    const paths = all.filter((path) => !exclude.includes(path));
-    if (paths.length === 0) throw new VirtxError("conflict", "the backup would have no disk");
+    const skipped = allDisks(storableDefinition(definition)).filter(isSkipped).map(({ path }) => path);
+    const paths = all.filter((path) => !exclude.includes(path) && !skipped.includes(path));
+    if (paths.length === 0) {
+      const why = skipped.length > 0 ? `; skip-backup leaves out ${skipped.join(" and ")}` : "";
+      throw new VirtxError("conflict", `the backup would have no disk${why}`);
+    }
     for (const path of paths.filter((path) => isEncrypted(xml, path))) {
       const risk = `disk "${path}" is encrypted, but its backup is not`;
       if (!allowsPlainBackups(this.#o.monitor.domain(uuid)?.summary.custom ?? [])) {
         const accept = `virtx vm update --custom ${BACKUP_PLAIN_FIELD}=yes`;
-        const choice = `leave it out (--exclude), or accept that for the running guest with ${accept}`;
+        const choice =
+          `leave it out (--exclude, or skip-backup=yes on the disk), or accept that for the running guest with ${accept}`;
         throw new VirtxError("conflict", `${risk}; ${choice}`);
       }
       control?.warn(risk);

@@ -6,23 +6,35 @@ import { IMAGES_ROOT } from "../../../model/paths.ts";
 import { type Backup, BACKUP_XML, restoredFrom } from "../../../model/storage/backup.ts";
 import { type BackupPlace, rootIn } from "../../../storage/backups/layout.ts";
 import { fittedToLibvirt, planRestore } from "../../../vm/changes/restoring.ts";
-import type { BackupsOptions } from "./backups.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import type { HostMonitor } from "../../../host/monitor.ts";
+import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
+import type { BackupStore } from "../../../storage/backups/backup_store.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
+import type { SharedDefinitions } from "../../../vm/changes/shared_definitions.ts";
 import { validPlan } from "./restores.ts";
 
+interface RestorabilityOptions {
+  readonly hypervisor: Pick<Hypervisor, "schema">;
+  readonly monitor: Pick<HostMonitor, "context">;
+  readonly storage: Pick<
+    Storage,
+    "backups" | "pools" | "restoreAlerts" | "states" | "tpm" | "trash" | "variables"
+  >;
+  readonly store: BackupStore;
+  readonly shared: Pick<SharedDefinitions, "reach">;
+  readonly log: Logger;
+}
+
 /** Why each backup would not restore, by its name. */
-export type Refusals = ReadonlyMap<string, string>;
+type Refusals = ReadonlyMap<string, string>;
 
 /**
  * Plans the restore of a deleted VM, with the restore's own code. It leaves out what changes from day to day,
  * such as free space and names that are taken.
  */
 export class Restorability {
-  constructor(
-    private readonly o: Pick<
-      BackupsOptions,
-      "hypervisor" | "monitor" | "storage" | "store" | "shared" | "log"
-    >,
-  ) {}
+  constructor(private readonly o: RestorabilityOptions) {}
 
   /** Checks some backups of a VM in a pool, and raises or clears the alert about them. */
   async review(vm: string, pool: string, chosen: readonly Backup[]): Promise<Refusals> {

@@ -15,11 +15,12 @@ import type { DrillsOptions } from "./drills.ts";
 import type { BackupObjects } from "./objects.ts";
 import type { BackupPlan, PlanStatus, Track } from "./plans.ts";
 import { BackupSchedule } from "./schedule.ts";
+import { findSkippedDisks, type SkippedDisks, type SkippedDisksOptions } from "./skipped_disks.ts";
 import type { BackupServices } from "./targets.ts";
 import type { LazyBackups } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 
-type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & {
+type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & SkippedDisksOptions & {
   readonly storage: Pick<Storage, "backupAlerts" | "restoreAlerts">;
   readonly backupServices: BackupServices;
   readonly associations: Pick<VmAssociations, "lacking">;
@@ -116,6 +117,10 @@ export class BackupService implements LazyBackups {
     await onStorage("Cannot look for partial backups", () => this.#partial.report());
   }
 
+  skippedDisks(): Promise<readonly SkippedDisks[]> {
+    return findSkippedDisks(this.#o);
+  }
+
   /** The state of this host's scheduled backups. */
   get backupPlans(): Iterable<PlanStatus> {
     return this.#planner?.status ?? [];
@@ -176,7 +181,7 @@ export class BackupService implements LazyBackups {
     const { alerts, more } = await this.#o.storage.restoreAlerts.read();
     const reasons = alerts.map(({ reason }) => reason);
     if (more > 0) reasons.push(`${more} more VMs have such backups; see virtx backup verify`);
-    if (reasons.length === 0) return health.clear("unrestorable backups");
+    if (reasons.length === 0) return void health.clear("unrestorable backups");
     health.report("unrestorable backups", {
       code: "backup_unrestorable",
       subject: "cluster",

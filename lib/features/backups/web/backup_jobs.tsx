@@ -28,7 +28,7 @@ import { showDialog } from "../../../page/parts/overlays.tsx";
 export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
 
 export function BackupJobs(): JSX.Element {
-  const { value, error } = useListed("GET /backup-jobs", {});
+  const { value, error } = useListed("GET /backup-jobs", { query: { skipped: true } });
   return (
     <List
       title="Backup jobs"
@@ -65,6 +65,9 @@ export function BackupJobs(): JSX.Element {
       ]}
     >
       {!!value?.uncovered.length && <Note tone="warn">No job backs up {nameList(value.uncovered)}.</Note>}
+      {!!value?.skipped?.length && (
+        <Note tone="warn">Backups skip some disks of {nameList(value.skipped)}.</Note>
+      )}
     </List>
   );
 }

@@ -14,7 +14,7 @@ import { type DiskPairing, pairDisks } from "../../../../model/definition/saved_
 import { Firmware } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
-import { type Backup, omittedDisks } from "../../../../model/storage/backup.ts";
+import { type Backup, isSkipped, omittedDisks, skippedDisks } from "../../../../model/storage/backup.ts";
 import { inNetworkPool, supports } from "../../../../model/storage/disk_ref.ts";
 import { isVolume, volumeName } from "../../../../model/storage/volume.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
@@ -101,7 +101,10 @@ export function planInPlace(
     ...partialNotes(source, choice),
     ...doubtNotes(source),
     ...converted,
-    ...newer.map(({ path }) =>
+    ...present.filter((disk) => isSkipped(disk) && disks.includes(disk)).map(({ path }) =>
+      `${quoteIfNeeded(path)} has skip-backup, and keeps its present data`
+    ),
+    ...newer.filter((disk) => !isSkipped(disk)).map(({ path }) =>
       `${quoteIfNeeded(path)} is not in backup ${backup.name}, and keeps its present data`
     ),
     ...system >= 0 && newer.length > 0
@@ -135,7 +138,7 @@ export function uncertainDisks(
 
 /** Also for the disks that the backup has left out: these are not newer than it. */
 function pairingsOf(def: Vmdef, backup: Backup): readonly DiskPairing[] {
-  const omitted = omittedDisks(backup).map((path) => ({ path }));
+  const omitted = [...omittedDisks(backup), ...skippedDisks(backup)].map((path) => ({ path }));
   return pairDisks({ ...backup, disks: [...backup.disks, ...omitted] }, def);
 }
 
@@ -155,6 +158,9 @@ function targetsOf(
   for (const [at, saved] of backup.disks.entries()) {
     const pairing = pairings[at];
     if (excluded.includes(saved.path)) continue;
+    // The backup is from before the disk got skip-backup. Only a user who names the disk wants that data.
+    const isNamed = stated.has(saved.path) || Boolean(choice.disks?.length);
+    if (pairing?.kind === "same" && isSkipped(pairing.disk) && !isNamed) continue;
     targets.set(
       saved,
       stated.has(saved.path) ? stated.get(saved.path) : pairing?.kind === "same" ? pairing.disk : undefined,
@@ -170,6 +176,7 @@ function targetsOf(
       }\n  --pair ${saved.path}=none`,
     );
   }
+  if (targets.size === 0) throw refusal("all disks in the backup have skip-backup now; name one with --disk");
   if (doubts.length > 0) {
     throw refusal(
       `its disks cannot be matched to those in backup ${backup.name}. Restore it as a new VM (--name), ` +

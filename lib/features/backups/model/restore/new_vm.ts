@@ -11,6 +11,7 @@ import {
   withOwnIdentity,
 } from "../../../../model/definition/second_vm.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
+import { skippedDisks } from "../../../../model/storage/backup.ts";
 import { type CustomField, isWritten, namedDisks, type Net, type Vmdef } from "../../../../model/vm.ts";
 import {
   type DiskChoice,
@@ -60,6 +61,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     notes: [
       ...partialNotes(source, choice),
       ...doubtNotes(source),
+      ...skippedDisks(backup).map((path) => `${quoteIfNeeded(path)} is left out: it has skip-backup`),
       ...whole.notes,
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`
