@@ -26,7 +26,7 @@ export async function engineVersions(uri: string): Promise<readonly EngineVersio
   const names = new Map<string, string>();
   for (const { uuid, name } of await hypervisor.domains()) {
     const pid = hypervisor.qemuPid(uuid, name);
-    const version = pid === undefined ? undefined : await running.of(pid);
+    const version = pid === undefined ? undefined : running.of(pid);
     if (version !== undefined && version !== installed) others.set(uuid, version);
     names.set(uuid, name);
   }

@@ -44,22 +44,29 @@ Deno.test("doctor names the VMs whose QEMU lacks a fix that the installed one ha
   assert.match(about("qemu_mirror_start")[0]?.todo ?? "", /^The installed QEMU has the fix: migrate/);
 });
 
-Deno.test("the version of a running QEMU is found after its executable was deleted", async () => {
-  const installed = `/usr/bin/qemu-system-${Deno.build.arch}`;
-  const { stdout } = await new Deno.Command(installed, { args: ["--version"] }).output();
-  const expected = versionNumber(/version (\S+)/.exec(new TextDecoder().decode(stdout))?.[1] ?? "");
-  const copy = await Deno.makeTempFile();
-  await Deno.copyFile(installed, copy);
-  const args = ["-machine", "none", "-nodefaults", "-display", "none", "-S"];
-  const child = new Deno.Command(copy, { args, stderr: "null" }).spawn();
-  const versions = new RunningQemuVersions();
-  try {
-    await Deno.remove(copy);
-    assert.ok(expected >= 7_002_000);
-    assert.equal(await versions.of(child.pid), expected);
-  } finally {
-    child.kill("SIGKILL");
-    await child.status;
-  }
-  assert.equal(await versions.of(child.pid), undefined);
-});
+// As in the built program, anything less than all permissions closes /proc to Deno.
+const permissions = { ffi: true, read: true, write: true, run: true, env: true };
+
+Deno.test(
+  "the version of a running QEMU is found after its executable was deleted",
+  { permissions },
+  async () => {
+    const installed = `/usr/bin/qemu-system-${Deno.build.arch}`;
+    const { stdout } = await new Deno.Command(installed, { args: ["--version"] }).output();
+    const expected = versionNumber(/version (\S+)/.exec(new TextDecoder().decode(stdout))?.[1] ?? "");
+    const copy = await Deno.makeTempFile();
+    await Deno.copyFile(installed, copy);
+    const args = ["-machine", "none", "-nodefaults", "-display", "none", "-S"];
+    const child = new Deno.Command(copy, { args, stderr: "null" }).spawn();
+    const versions = new RunningQemuVersions();
+    try {
+      await Deno.remove(copy);
+      assert.ok(expected >= 7_002_000);
+      assert.equal(versions.of(child.pid), expected);
+    } finally {
+      child.kill("SIGKILL");
+      await child.status;
+    }
+    assert.equal(versions.of(child.pid), undefined);
+  },
+);
