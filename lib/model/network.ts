@@ -5,6 +5,9 @@ import type { Net } from "./vm.ts";
 
 export const BRIDGE_PREFIX = "vtx.";
 
+/** Shown in place of a firewall rule's peer that belongs to another team. No rule can have it. */
+export const HIDDEN_PEER = "(hidden)";
+
 /** A DNS label that fits into a device name. */
 export const NETWORK_NAME = /^[a-z]([a-z\d-]{0,9}[a-z\d])?$/;
 export const NETWORK_NAME_RULE = "must be at most 11 of a-z 0-9 -, start with a letter and not end with -";

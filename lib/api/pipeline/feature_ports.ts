@@ -12,7 +12,7 @@ export interface NetworkPermissions {
   usableBy(user: User): Promise<readonly string[]>;
   /**
    * What a private user may use, or what applies to its VMs: `network:NAME`, `group:NAME`, `tag:NAME=VALUE`
-   * and `port-forward:NAME`. With `rules:NAME`, it may also read that group.
+   * and `port-forward:NAME`.
    */
   visibleTo(user: User): Promise<ReadonlySet<string>>;
   hasFirewall(group: string): Promise<boolean>;

@@ -36,11 +36,11 @@ export const NETWORK_RULES: Readonly<Record<string, NetworkRule>> = {
   FirewallUsers: { names: "group" },
   FirewallStatusGet: {
     names: "group",
-    json: (status: FirewallStatus, view) => ({ ...status, rules: view.counters(status.rules) }),
+    json: (status: FirewallStatus, view) => ({ ...status, rules: view.withRules(status.rules) }),
   },
   VmFirewallGet: {
     json: ({ nics, log }: VmFirewall, view) => ({
-      nics: nics.map((nic) => ({ ...nic, rules: view.counters(nic.rules) })),
+      nics: nics.map((nic) => ({ ...nic, rules: view.withRules(nic.rules) })),
       log: view.withRules(log),
     }),
   },

@@ -1,26 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { grantedVlans, namesUser } from "../../model/access/network_grant.ts";
 import type { User } from "../../model/access/principal.ts";
-import type {
-  DefaultsPreset,
-  FirewallGroup,
-  FirewallStatusRule,
-  ManagedNetwork,
-} from "../../model/api.gen.ts";
+import type { DefaultsPreset, FirewallGroup, ManagedNetwork } from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
-import { NETWORK_NAME, networkOf } from "../../model/network.ts";
+import { HIDDEN_PEER, NETWORK_NAME, networkOf } from "../../model/network.ts";
 import type { Net } from "../../model/vm.ts";
-
-/** Stands for a peer of a rule that belongs to others. */
-const HIDDEN_PEER = "set:hidden";
-/** Stands for all rules of a group. An empty list would claim that it has none. */
-const HIDDEN_RULE = {
-  direction: "in",
-  protocol: "any",
-  remote: HIDDEN_PEER,
-  description: "The rules are hidden until an administrator grants you this group",
-} as const;
-const HIDDEN_RULE_TEXT = `${HIDDEN_RULE.protocol}@${HIDDEN_PEER}`;
 
 /** What a user with a private scope may see of networks and firewalls. */
 export class NetworkView {
@@ -70,53 +54,36 @@ export class NetworkView {
     return { ...network, users: network.users.filter((pattern) => namesUser(pattern, this.user)) };
   }
 
+  /**
+   * A rule whose peer is hidden moves to `hidden_rules`. In `rules`, it would need an invented peer, or be read
+   * as allowing every peer.
+   */
   group(group: FirewallGroup): FirewallGroup {
-    const tags = group.tags.filter((tag) => this.has("tag", tag));
-    if (!this.has("rules", group.name)) return { name: group.name, rules: [HIDDEN_RULE], tags };
-    const shown = <Rule extends { readonly remote?: string | undefined }>(rule: Rule): Rule =>
-      this.#isHidden(rule.remote) ? { ...rule, remote: HIDDEN_PEER, description: undefined } : rule;
+    const isShown = ({ remote }: { readonly remote?: string | undefined }): boolean =>
+      !this.#isHidden(remote);
+    const hidden = [...group.deny ?? [], ...group.rules].filter((rule) => !isShown(rule))
+      .map(({ remote: _remote, description: _description, ...rule }) => rule);
     return {
       ...group,
-      rules: group.rules.map(shown),
-      deny: group.deny?.map(shown),
-      tags,
+      rules: group.rules.filter(isShown),
+      deny: group.deny?.filter(isShown),
+      tags: group.tags.filter((tag) => this.has("tag", tag)),
+      ...hidden.length > 0 && { hidden_rules: hidden },
     };
   }
 
-  /** A group whose rules are hidden has one counter for all of them. */
-  counters(all: readonly FirewallStatusRule[]): readonly FirewallStatusRule[] {
-    const { shown = [], hidden = [] } = Object.groupBy(
-      all,
-      ({ group }) => this.#hidesRules(group) ? "hidden" : "shown",
-    );
-    const totals = Array.from(Map.groupBy(hidden, ({ group }) => group), ([group, rules]) => ({
-      group,
-      direction: HIDDEN_RULE.direction,
-      rule: HIDDEN_RULE_TEXT,
-      description: HIDDEN_RULE.description,
-      packets: rules.reduce((sum, { packets }) => sum + packets, 0),
-    }));
-    return [...this.withRules(shown), ...totals];
-  }
-
   /** Counters or log entries, which have their rule as on the command line. */
-  withRules<Entry extends { readonly group: string; readonly rule: string }>(
-    entries: readonly Entry[],
-  ): readonly Entry[] {
+  withRules<Entry extends { readonly rule: string }>(entries: readonly Entry[]): readonly Entry[] {
     return entries.map((entry) => {
-      if (this.#hidesRules(entry.group)) return { ...entry, rule: HIDDEN_RULE_TEXT };
       const [, service, peer] = /^(.*?)@(.*)$/s.exec(entry.rule) ?? [];
       if (!this.#isHidden(peer)) return entry;
       return {
         ...entry,
         rule: `${service}@${HIDDEN_PEER}`,
+        peer_hidden: true,
         ..."description" in entry && { description: "" },
       };
     });
-  }
-
-  #hidesRules(group: string): boolean {
-    return group !== "" && !this.has("rules", group);
   }
 
   #isHidden(peer: string = ""): boolean {

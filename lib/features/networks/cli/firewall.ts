@@ -8,7 +8,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { type DetailLine, INDENT, renderDetails } from "../../../cli/output/details.ts";
 import { ASIDE_MS, ifKnown } from "../../../client/optional.ts";
 import type { BodyOf } from "../../../client/routes.ts";
-import { allRules, ruleKey, ruleText } from "../model/rules.ts";
+import { allRules, ruleKey, ruleText, shownRules } from "../model/rules.ts";
 import { type Direction, DIRECTIONS } from "../schema/rule_terms.ts";
 import { countedText } from "./vm_details.ts";
 import { Precedence } from "../model/shadowing.ts";
@@ -50,7 +50,7 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
     name: ({ name }) => name,
     columns: [
       { heading: "NAME", text: ({ name }) => name },
-      { heading: "RULES", text: (group) => `${allRules(group).length}`, right: true },
+      { heading: "RULES", text: (group) => `${shownRules(group).length}`, right: true },
       { heading: "TAGS", text: ({ tags }) => tags.join(", ") || "-" },
     ],
     record: (group) => ({ ...group }),
@@ -65,7 +65,7 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
   const group = await client.call("GET /firewalls/{name}", { name });
   const status = await ifKnown(client.call("GET /firewalls/{name}/status", { name, timeoutMs: ASIDE_MS }));
   const { nics = [], missing = [] } = status ?? {};
-  const rules = status?.rules ?? allRules(group).map((rule) => ({ ...rule, rule: ruleText(rule) }));
+  const rules = status?.rules ?? shownRules(group).map((rule) => ({ ...rule, rule: ruleText(rule) }));
   const described = (way: Direction): readonly string[] =>
     rules.filter(({ direction }) => direction === way).map(countedText);
   const each = (label: string, texts: readonly string[], otherwise: string): DetailLine[] =>

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What firewall rules mean, for the agent, the daemon and the clients alike. */
+import { HIDDEN_PEER } from "../../../model/network.ts";
 import { type Action, type Direction, namedPeer, type Protocol } from "../schema/rule_terms.ts";
 
 export const VERDICT_WORDS = {
@@ -28,6 +29,16 @@ export interface RuleLists {
 
 export function allRules({ rules, deny = [] }: RuleLists): readonly Rule[] {
   return [...deny, ...rules];
+}
+
+/** The rules as people are shown them, including those whose peer is hidden from a private scope. */
+export function shownRules(
+  group: RuleLists & { readonly hidden_rules?: readonly Rule[] | undefined },
+): readonly Rule[] {
+  return [
+    ...allRules(group),
+    ...(group.hidden_rules ?? []).map((rule) => ({ ...rule, remote: HIDDEN_PEER })),
+  ];
 }
 
 /** The distinct named peers of some groups, as KIND:NAME. */

@@ -15,6 +15,7 @@ import {
   NetworkSettingsSchema,
   NetworkStepSchema,
   RULES_MAX,
+  RuleSchema,
 } from "../schema/networks.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Rule } from "../model/rules.ts";
@@ -24,7 +25,15 @@ import type { NetworkGrants } from "../../../api/pipeline/network_grants.ts";
 
 const Shown = NetworkSchema.extend({ bridge: text("A NIC joins the network as a NIC on this bridge") })
   .openapi("ManagedNetwork");
-const Group = FirewallSchema.openapi("FirewallGroup");
+const HiddenRule = RuleSchema.omit({ remote: true }).extend({
+  action: DenyRuleSchema.shape.action.optional(),
+});
+const Group = FirewallSchema.extend({
+  hidden_rules: z.array(HiddenRule).optional().describe(
+    "For a private scope, the rules whose peer belongs to another team, without that peer. They are in force, " +
+      "but not in rules or deny. One without an action allows",
+  ),
+}).openapi("FirewallGroup");
 const Holders = z.object({
   items: z.array(
     z.object({

@@ -4,6 +4,8 @@ import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { ACTIONS, DIRECTIONS } from "./rule_terms.ts";
 
+const peerHidden = flag("Set for a private scope if the rule's peer belongs to another team").optional();
+
 export const LogEntrySchema = z.object({
   ts: z.int().describe("UTC milliseconds"),
   mac: text("The VM's NIC"),
@@ -11,6 +13,7 @@ export const LogEntrySchema = z.object({
   action: z.enum(ACTIONS),
   group: text("Empty if no rule matched"),
   rule: text("As on the command line; empty if none matched"),
+  peer_hidden: peerHidden,
   protocol: text("Its name, or else its number"),
   source: z.string(),
   destination: z.string(),
@@ -22,6 +25,7 @@ const CountedRuleSchema = z.object({
   group: z.string(),
   direction: z.enum(DIRECTIONS),
   rule: text("As on the command line"),
+  peer_hidden: peerHidden,
   description: z.string(),
   packets: z.int().describe("Matches for all NICs of the group, without packets of established connections"),
 });

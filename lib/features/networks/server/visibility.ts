@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { managedNicsIn } from "../../../host/nics.ts";
-import { grantedFirewalls, mayUseNetwork } from "../../../model/access/network_grant.ts";
+import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 import type { User } from "../../../model/access/principal.ts";
 import { isInScope } from "../../../model/access/vm_scope.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
@@ -23,20 +23,16 @@ export async function visibleTo(user: User, o: HostNetworksOptions): Promise<Rea
   const networks = [...allNetworks.values()].filter(({ name, users }) =>
     mayUseNetwork(user, name, users) || nics.some(({ network }) => network === name)
   );
-  const selectedBy = (own: ReadonlySet<string>): readonly string[] =>
-    [...allGroups.values()].filter((group) => group.tags.some((tag) => own.has(tag))).map(({ name }) => name);
-  const given = [
+  const tagged = [...allGroups.values()].filter((group) => group.tags.some((tag) => tags.has(tag)));
+  const groups = [
     ...scope.firewalls ?? [],
     ...networks.flatMap(({ firewall }) => firewall || []),
-    ...selectedBy(new Set(tagsIn(scope.custom ? [scope.custom] : []))),
+    ...nics.flatMap(({ firewall }) => firewall),
+    ...tagged.map(({ name }) => name),
   ];
-  const groups = [...given, ...nics.flatMap(({ firewall }) => firewall), ...selectedBy(tags)];
-  // A scope that may join any group may have guessed another team's.
-  const readable = grantedFirewalls(scope) ? groups : given;
   return new Set([
     ...networks.map(({ name }) => `network:${name}`),
     ...groups.map((name) => `group:${name}`),
-    ...readable.map((name) => `rules:${name}`),
     ...tags.values().map((tag) => `tag:${tag}`),
     ...forwards.values().filter(({ vm }) => uuids.has(vm)).map(({ name }) => `port-forward:${name}`),
   ]);

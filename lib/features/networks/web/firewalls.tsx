@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren, JSX } from "preact";
 import { describedText, ruleLists } from "../cli/firewall_rules.ts";
-import { allRules, type Rule, ruleKey, ruleText } from "../model/rules.ts";
+import { allRules, type Rule, ruleKey, ruleText, shownRules } from "../model/rules.ts";
 import { parameter, setParameter } from "../../../page/live/location.ts";
 import { EXPLAIN } from "./explain.tsx";
 import { GroupStatus } from "./in_force.tsx";
@@ -34,8 +34,8 @@ export function Firewalls(): JSX.Element {
         empty="No groups yet. A VM without a group accepts all traffic."
         columns={[
           ["Name", ({ name }) => name],
-          ["Inbound", (group) => chips(textsOf(allRules(group), "in", ruleText), "Only replies")],
-          ["Outbound", (group) => chips(textsOf(allRules(group), "out", ruleText), "Everything")],
+          ["Inbound", (group) => chips(textsOf(shownRules(group), "in", ruleText), "Only replies")],
+          ["Outbound", (group) => chips(textsOf(shownRules(group), "out", ruleText), "Everything")],
           ["VM tags", ({ tags }) => chips(tags, "None")],
         ]}
         actions={[EXPLAIN, DISCONNECT, ADD_FIREWALL]}

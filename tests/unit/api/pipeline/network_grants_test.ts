@@ -248,8 +248,11 @@ Deno.test("a team uses what it is granted", async (t) => {
     for (const body of guesses("sage")) await released.does("POST /vms?dry_run=true", body);
   });
 
-  await t.step("joining a group by its name or tag does not reveal its rules", async () => {
-    const rules = [{ direction: "in", protocol: "tcp", ports: ["5432"], description: "payroll" }];
+  await t.step("the rules of its VMs' groups are readable, without the peers of other teams", async () => {
+    const rules: object[] = [{ direction: "in", protocol: "tcp", ports: ["5432"], description: "payroll" }];
+    const others = { direction: "in", protocol: "udp", ports: ["53"] };
+    rules.push({ ...others, remote: "tag:team=rivals", description: "for rivals" });
+    await admin.does("POST /firewalls/unused", { rules });
     await admin.does("POST /firewalls/named", { rules });
     await admin.does("POST /firewalls/tagged", { rules, tags: ["role=hr"] });
     await admin.does("POST /networks/shared", { users: ["fern"] });
@@ -262,11 +265,21 @@ Deno.test("a team uses what it is granted", async (t) => {
     });
     const paths = ["", "/named", "/tagged", "/named/status"].map((rest) => `/firewalls${rest}`);
     for (const path of paths) {
-      const { text } = await fern.send(`GET ${path}`);
-      assert.match(text, /rules are hidden/, path);
-      assert.doesNotMatch(text, /payroll|tcp/, path);
-      assert.match((await granted.send(`GET ${path}`)).text, /payroll/, path);
+      for (const user of [fern, granted]) {
+        const { text } = await user.send(`GET ${path}`);
+        assert.match(text, /payroll/, path);
+        assert.doesNotMatch(text, /rivals|unused|set:hidden/, path);
+      }
     }
+    const group = await fern.does("GET /firewalls/named");
+    assert.deepEqual([group.rules, group.hidden_rules], [rules.slice(0, 1), [others]]);
+    const counters = (await fern.does("GET /firewalls/named/status")).rules;
+    assert.deepEqual(counters.map(({ rule, peer_hidden }: Record<string, unknown>) => [rule, peer_hidden]), [
+      ["tcp:5432", undefined],
+      ["udp:53@(hidden)", true],
+    ]);
+    assert.equal((await admin.does("GET /firewalls/named")).hidden_rules, undefined);
+    await refused("GET /firewalls/unused", undefined, /There is no firewall group/, fern);
   });
 
   await t.step("the backups of a batch cannot exceed the quota together", async () => {
@@ -315,18 +328,15 @@ Deno.test("a team uses what it is granted", async (t) => {
   });
 });
 
-Deno.test("a VM's counters and packet log do not reveal hidden rules", () => {
-  const view = new NetworkView({ kind: "user", name: "fern", role: "operator" }, new Set(["rules:web"]));
-  const own = { group: "web", rule: "tcp:80", packets: 1 };
-  const rules = [own, ...["tcp:5432", "udp:5432"].map((rule) => ({ group: "hr", rule, packets: 2 }))];
+Deno.test("a VM's counters and packet log do not reveal the peers of other teams", () => {
+  const view = new NetworkView({ kind: "user", name: "fern", role: "operator" }, new Set(["group:web"]));
+  const own = { group: "web", rule: "tcp:80@group:web", packets: 1 };
+  const rules = [own, { group: "web", rule: "tcp:5432@group:payroll", packets: 2 }];
   const byDefault = { group: "", rule: "" };
   const shown = NETWORK_RULES.VmFirewallGet?.json?.(
     { nics: [{ rules }], log: [...rules, byDefault] } as never,
     view,
   );
-  assert.doesNotMatch(JSON.stringify(shown), /5432/);
-  assert.partialDeepStrictEqual(shown, {
-    nics: [{ rules: [own, { group: "hr", packets: 4 }] }],
-    log: [own, byDefault],
-  });
+  const hidden = { group: "web", rule: "tcp:5432@(hidden)", peer_hidden: true, packets: 2 };
+  assert.deepEqual(shown, { nics: [{ rules: [own, hidden] }], log: [own, hidden, byDefault] });
 });
