@@ -18,6 +18,9 @@ const LOOK_MAX_MS = 500;
 /** How often in a row its host may fail to answer. */
 const FAILED_LOOKS_MAX = 240;
 
+/** Without the wait, a request that is refused would be answered, and audited, as accepted. */
+const PREFER_OUTCOME = "respond-async, wait=1";
+
 export type SendRequest = (request: Request) => Response | Promise<Response>;
 
 /** A completed request. `error` says why a step after its change failed. */
@@ -36,11 +39,11 @@ export class BatchRequests {
   }
 
   async read<Answer>(path: string): Promise<Answer> {
-    return await (await this.#ask(path, {})).json();
+    return await (await this.#ask(path)).json();
   }
 
   async readText(path: string): Promise<string> {
-    return await (await this.#ask(path, {})).text();
+    return await (await this.#ask(path)).text();
   }
 
   /** @param key the Idempotency-Key; undefined for a dry run */
@@ -60,17 +63,24 @@ export class BatchRequests {
     onProgress: OnProgress,
   ): Promise<Completion> {
     this.#signal.throwIfAborted();
-    const answer = await this.#ask(path, {
-      method,
-      headers: { "content-type": JSON_TYPE, "prefer": "respond-async", ...key && { "idempotency-key": key } },
-      body: JSON.stringify(body ?? null),
-    });
+    const answer = await this.#send(
+      new Request(`http://localhost${path}`, {
+        method,
+        headers: {
+          "content-type": JSON_TYPE,
+          "prefer": PREFER_OUTCOME,
+          ...key && { "idempotency-key": key },
+        },
+        body: JSON.stringify(body ?? null),
+      }),
+    );
     const text = await answer.text();
     const operation = answer.headers.get(HEADERS.operation);
-    if (answer.status !== 202 || operation === null) {
+    if (operation !== null) await onProgress({ operation });
+    if (!answer.ok) throw toError(answer, text);
+    if (operation === null) {
       return { warning: warningIn(answer.headers) || undefined, result: key ? undefined : parseIfJson(text) };
     }
-    await onProgress({ operation });
     return await this.follow(operation, onProgress);
   }
 
@@ -100,8 +110,8 @@ export class BatchRequests {
     }
   }
 
-  async #ask(path: string, init: RequestInit): Promise<Response> {
-    const response = await this.#send(new Request(`http://localhost${path}`, init));
+  async #ask(path: string): Promise<Response> {
+    const response = await this.#send(new Request(`http://localhost${path}`));
     if (!response.ok) throw toError(response, await response.text());
     return response;
   }

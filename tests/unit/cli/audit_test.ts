@@ -55,6 +55,23 @@ Deno.test("the audit log tells who deleted a VM, and what it looked like", async
     await shows("audit --vm w4", /force-off +w4 +done[^]*create +draft/);
   });
 
+  await step("a refused item of a batch has its status, and is not recorded as done", async () => {
+    await virtx(`${CREATE} idle1`);
+    await virtx(`${CREATE} idle2`);
+    await virtx("vm start idle2");
+    await virtx("vm pause idle1 idle2", 1);
+    for (const [vm, status, result] of [["idle1", 422, "failed"], ["idle2", 204, "done"]]) {
+      const line = `audit --vm ${vm} --operation VmPause -o json`;
+      const entries = JSON.parse(await shows(line, /"status": ?\d/));
+      const answered = entries.filter((entry: { result: string }) => entry.result !== "begun");
+      assert.deepEqual(answered.map((entry: Record<string, unknown>) => [entry.status, entry.result]), [[
+        status,
+        result,
+      ]]);
+    }
+    await virtx("vm kill idle2 --yes");
+  });
+
   await step("a URL that is the target of a change loses its signature", async () => {
     const url = "https://127.0.0.1:9/images?signature=hunter2";
     assert.equal(await status(ada, "PUT", "/defaults/catalogue", { url }), 204);
