@@ -6,11 +6,15 @@ import { imageNameProblem, isoPath } from "../../model/storage/image.ts";
 import { completeDisk, type NamedDisk } from "./disks.ts";
 import type { Disk } from "../../model/vm.ts";
 
-/** The n-th value goes into the n-th drive, unless it names one: cdrom1=drivers. The next drive is added. */
+/**
+ * The n-th value goes into the n-th drive, unless it names one: cdrom1=drivers. The next drive is added.
+ * @param added those of the disks that --disk adds. A CD among them is not replaced, but moves to the next drive
+ */
 export function withMedia(
   disks: readonly NamedDisk[],
   values: readonly string[],
   issues: Issues,
+  added: readonly NamedDisk[],
 ): readonly NamedDisk[] {
   const media = new Map<number, string>();
   let unnamed = 0;
@@ -33,11 +37,14 @@ export function withMedia(
     const gap = `names cdrom${number}, but the VM's next drive is cdrom${drives.length}`;
     issues.check(number <= drives.length, "--cdrom", gap);
     const at = drives[number] ?? all.length;
-    const drive = all[at]?.disk ?? completeDisk({ path, device: DiskDevice.cdrom });
-    all[at] = {
+    const present = all[at];
+    const isTaken = present !== undefined && added.includes(present) &&
+      !["", path].includes(present.disk.path);
+    const drive = present && !isTaken ? present.disk : completeDisk({ path, device: DiskDevice.cdrom });
+    all.splice(at, isTaken ? 0 : 1, {
       disk: { ...drive, path, size: drive.path === path ? drive.size : 0 },
       naming: () => "--cdrom",
-    };
+    });
   }
   return all;
 }

@@ -380,7 +380,7 @@ class FlagReader {
       [...base.map(({ path }) => path), ...this.#flags.taken ?? []],
     );
     const keepsOsDisk = this.#base !== undefined && staying.includes(this.#base.osdisk);
-    const listed = withMedia([...kept, ...added], this.#flags.cdrom ?? [], this.#issues);
+    const listed = withMedia([...kept, ...added], this.#flags.cdrom ?? [], this.#issues, added);
     const all = keepsOsDisk ? listed : osDiskFirst(listed);
     for (const [position, { naming }] of all.entries()) {
       this.#names.add(position === 0 ? "osdisk" : `disks[${position - 1}]`, naming);

@@ -109,6 +109,20 @@ Deno.test("windows keeps its hardware and warns, and later devices of windows11 
   assert.deepEqual(added({ ...WIN, os: "windows" }), [DiskBus.virtioBlk, NetModel.virtio, 1]);
 });
 
+Deno.test("--cdrom keeps a CD that --disk adds, and fills a drive that it adds empty", () => {
+  const media = (cdrom: string[], cd: string, base?: Vmdef): string => {
+    const flags = base ? { cdrom, disk: [cd] } : { ...FLAGS, cdrom, disk: ["64GiB", cd] };
+    return definitionFromFlags(flags, base, base).disks.map(({ path }) => path.slice(-5, -4)).join();
+  };
+  const drivers = "/vms/ds/d.iso,device=cdrom";
+  assert.equal(media(["a"], drivers), "a,d");
+  assert.equal(media(["a", "b"], "/vms/ds/d.iso"), "a,b,d");
+  assert.equal(media(["cdrom1=a"], drivers), "d,a");
+  assert.equal(media(["/vms/ds/d.iso"], drivers), "d");
+  assert.equal(media(["a"], "path=,device=cdrom"), "a");
+  assert.equal(media(["b"], drivers, definitionFromFlags({ ...FLAGS, cdrom: ["a"] })), "b,d");
+});
+
 Deno.test("each --cdrom has its own drive, which keeps its place", () => {
   let xml = buildDomainXml(UUID, definitionFromFlags({ ...FLAGS, cdrom: ["a", "b"] }), CONTEXT);
   const ids = parseDomainXml(xml).def.disks.map(({ id }) => id);
