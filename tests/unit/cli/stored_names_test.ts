@@ -130,3 +130,29 @@ Deno.test("a stored name never selects a VM that has another name now", async (t
     assert.match(await refusal("vm delete legacy --yes"), /There is no VM "legacy"/);
   });
 });
+
+Deno.test("a new VM is pointed to the backups under its name of a VM that was renamed and deleted", async () => {
+  await using daemon = await SecuredDaemon.start();
+  const env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: daemon.root.path };
+  const create = "vm create --name pg --memory 64MiB --disk size=1MiB";
+  for (
+    const line of [
+      create,
+      "vm backup pg",
+      "vm update pg --name prod",
+      create,
+      "vm delete prod --storage --yes",
+    ]
+  ) {
+    const { code, stderr } = await runInProcess(line, { env });
+    assert.equal(code, 0, `${line}: ${stderr}`);
+  }
+  for (const line of ["backup restore pg --yes", "backup list pg"]) {
+    const { stderr } = await runInProcess(line, { env });
+    assert.match(
+      stderr,
+      /has no backup[^]*"pg" is now called "prod" \(deleted[^]*virtx backup restore/,
+      line,
+    );
+  }
+});

@@ -115,7 +115,10 @@ async function earlierHolders(
     ifAnswered(listBackups(cluster, { ...search, former: true })),
   ]);
   const isUnderName = (backup: Backup): boolean => nameInBackup(backup) === name;
-  const renamed = ownersOf(backups, nameInBackup, { vms: directory.vms, trash: [] })
+  // Of a VM that was renamed after its last backup and then deleted, only the trash has the last name.
+  const known = new Set([...directory.vms, ...deleted ?? []].map(({ uuid }) => uuid));
+  const trash = backups.every(({ vm }) => known.has(vm)) ? [] : await trashOf(cluster);
+  const renamed = ownersOf(backups, nameInBackup, { vms: directory.vms, trash })
     .filter((owner) => owner.name !== name && owner.backups.some(isUnderName))
     .filter((owner) => !deleted?.some(({ uuid }) => uuid === owner.uuid))
     .map((owner) => ({ ...owner, backups: owner.backups.filter(isUnderName), formerName: name }));
