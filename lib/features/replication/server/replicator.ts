@@ -30,6 +30,7 @@ import { Replicas, startFieldsOf } from "./target/replicas.ts";
 import { catchUp, catchUpWith } from "./target/reservations.ts";
 import { Departures } from "./source/departures.ts";
 import { LastCycles } from "./source/last_cycles.ts";
+import { SourceNames } from "./source/source_names.ts";
 import { StateReports } from "./source/state_reports.ts";
 import { SourceStates } from "./target/source_states.ts";
 import { Twins } from "./common/twins.ts";
@@ -66,6 +67,7 @@ export class Replicator implements AsyncDisposable {
   readonly #stateReports: StateReports;
   readonly #selections: Selections;
   readonly #reports: GapReports;
+  readonly #names: SourceNames;
   #greetedAt = -Infinity;
   /** Outdated VMs and twins whose guests are being paused. */
   readonly #pausing = new Set<string>();
@@ -88,10 +90,12 @@ export class Replicator implements AsyncDisposable {
     this.promotions = new Promotions(site, this.remotes, this.replicas);
     this.#selections = new Selections(site, this.remotes, this.senders);
     this.#reports = new GapReports(site.health);
+    this.#names = new SourceNames(site);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stateReports[Symbol.dispose]();
+    this.#names[Symbol.dispose]();
     for (const vm of [...this.replicas.sessions.keys()]) await this.replicas.endSession(vm);
     this.remotes[Symbol.dispose]();
   }
@@ -146,6 +150,7 @@ export class Replicator implements AsyncDisposable {
     this.senders.runDue(own.filter(({ vm, role }) => role === "source" && monitor.domain(vm) !== undefined));
     for (const record of own) this.#attend(record);
     this.#stateReports.follow(own.filter(({ role }) => role === "source"));
+    this.#names.follow(own);
     this.sourceStates.follow(own);
     this.receiver.endIdleSessions();
     this.#greet();
