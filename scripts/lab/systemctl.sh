@@ -3,6 +3,7 @@
 # systemctl for lab hosts, which have no systemd. It starts a service by the command line of its unit, with the rights that the
 # unit leaves it, and remembers which ones start at boot. Sockets are only remembered: libvirtd gets none from it, and opens those
 # for TCP and TLS itself.
+# It also mounts the bind mounts of mount units.
 # By the name systemd-run it starts a command beside the services.
 set -eu
 case $0 in
@@ -29,10 +30,13 @@ wants=/etc/systemd/system/multi-user.target.wants
 
 find_unit() {
   for directory in /etc/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
-    file=$directory/$unit.service
+    case $unit in
+      *.mount) file=$directory/$unit ;;
+      *) file=$directory/$unit.service ;;
+    esac
     [ ! -e "$file" ] || return 0
   done
-  echo "Unit $unit.service not found." >&2
+  printf 'Unit %s not found.\n' "${file##*/}" >&2
   exit 5
 }
 
@@ -70,8 +74,42 @@ start_sanlock() {
     --make-pidfile --pidfile "/run/$unit.pid" --output "/var/log/$unit.log" --startas "$program" -- "$@" -D
 }
 
+# A service lacks the right to mount. So, as systemd does, a process outside of it carries out its requests.
+mounter=/run/systemd/mounter
+start_mounter() {
+  mkdir -p "${mounter%/*}"
+  [ -p "$mounter" ] || mkfifo "$mounter"
+  start-stop-daemon --start --quiet --oknodo --background --make-pidfile --pidfile "$mounter.pid" --startas /bin/sh -- -c '
+    while read -r reply action unit; do
+      LAB_MOUNTER=yes "$0" "$action" "$unit" 2>"$reply.err"
+      echo $? >"$reply"
+    done <>"$1"' "$0" "$mounter"
+}
+
+# Takes start or stop.
+change_mount() {
+  find_unit
+  if [ -z "${LAB_MOUNTER-}" ] && start-stop-daemon --status --pidfile "$mounter.pid"; then
+    reply=$mounter.$$
+    mkfifo "$reply"
+    printf '%s %s %s\n' "$reply" "$1" "$unit" >"$mounter"
+    read -r status <"$reply"
+    cat "$reply.err" >&2
+    rm -f "$reply" "$reply.err"
+    return "$status"
+  fi
+  where=$(setting Where)
+  if mountpoint -q "$where"; then
+    [ "$1" = start ] || umount "$where"
+  elif [ "$1" = start ]; then
+    mkdir -p "$where"
+    mount -t "$(setting Type)" -o "$(setting Options)" "$(setting What)" "$where"
+  fi
+}
+
 start() {
   case $unit in
+    *.mount) change_mount start; return ;;
     sanlock | wdmd) start_sanlock && return ;;
     *.socket) touch "/run/$unit" && return ;;
     libvirtd | virtproxyd | virtqemud | virtsecretd | virtnetworkd) start_libvirt && return ;;
@@ -83,6 +121,7 @@ start() {
   fi
   set -- $(setting ExecStart)
   capabilities=$(setting CapabilityBoundingSet | tr 'A-Z ' 'a-z,' | sed 's/cap_/+/g')
+  [ "$unit" != virtxd ] || start_mounter
   [ -z "$capabilities" ] || set -- /usr/bin/setpriv --no-new-privs --bounding-set="-all,$capabilities" -- "$@"
   program=$1
   shift
@@ -92,6 +131,7 @@ start() {
 
 stop() {
   case $unit in
+    *.mount) change_mount stop; return ;;
     *.socket) rm -f "/run/$unit" && return ;;
     libvirtd | virtproxyd | virtqemud | virtsecretd | virtnetworkd) signal=TERM ;;
     *) find_unit && signal=$(setting KillSignal) ;;
@@ -105,6 +145,7 @@ act() {
     is-active)
       case $unit in
         *.socket) [ -e "/run/$unit" ] ;;
+        *.mount) find_unit && mountpoint -q "$(setting Where)" ;;
         *) start-stop-daemon --status --pidfile "/run/$unit.pid" ;;
       esac
       ;;
@@ -128,10 +169,10 @@ act() {
 case $action in
   daemon-reload) exit ;;
   boot)
-    # Not a command of systemctl: the lab starts what is enabled. The sockets come first, and serf before virtxd.
+    # Not a command of systemctl: the lab starts what is enabled. Mounts and sockets come first, and serf before virtxd.
     action=start
     mkdir -p /run/systemd/system "$wants"
-    units="$(cd "$wants" && ls | grep '\.socket$' || true) libvirtd $(cd "$wants" && ls | grep -v -e '\.socket$' -e libvirtd || true)"
+    units="$(cd "$wants" && ls | grep -e '\.mount$' -e '\.socket$' || true) libvirtd $(cd "$wants" && ls | grep -v -e '\.mount$' -e '\.socket$' -e libvirtd || true)"
     ;;
 esac
 for unit in $units; do act; done
