@@ -55,8 +55,8 @@ export class NetworkView {
   }
 
   /**
-   * A rule whose peer is hidden moves to `hidden_rules`. In `rules`, it would need an invented peer, or be read
-   * as allowing every peer.
+   * A rule whose peer is hidden moves to `hidden_rules`. In `rules`, it would need an invented peer, or be
+   * read as allowing every peer.
    */
   group(group: FirewallGroup): FirewallGroup {
     const isShown = ({ remote }: { readonly remote?: string | undefined }): boolean =>

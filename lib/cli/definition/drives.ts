@@ -8,7 +8,7 @@ import type { Disk } from "../../model/vm.ts";
 
 /**
  * The n-th value goes into the n-th drive, unless it names one: cdrom1=drivers. The next drive is added.
- * @param added those of the disks that --disk adds. A CD among them is not replaced, but moves to the next drive
+ * @param added those of the disks that --disk adds. A CD among them moves to the next drive
  */
 export function withMedia(
   disks: readonly NamedDisk[],
