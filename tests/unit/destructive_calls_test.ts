@@ -59,6 +59,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/backups/checksums.ts": [1, "the list of checksums that it has just created"],
   "storage/drivers/file/arriving_disks.ts": [1, "an unfinished copy, by its temporary name"],
   "storage/drivers/file/creation.ts": [3, "the file that it has just created, proven by its inode"],
+  "storage/failed_checks.ts": [1, "the records that a later check replaces"],
   "storage/firmware_variables.ts": [2, "both write to new names"],
   "storage/images/image_catalogue.ts": [12, "new files, and an unused image on request"],
   "storage/formats/staging.ts": [1, "files in its work directory"],

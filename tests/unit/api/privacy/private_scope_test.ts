@@ -164,7 +164,8 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
       assert.deepEqual([hidden.status, hidden.detail], [404, missing.detail.replace("absent", "crimson")]);
     }
     assert.deepEqual((await blue.does("GET /networks/lan")).users, ["*"]);
-    assert.equal((await blue.does("GET /firewalls/lan")).rules.length, peers.length);
+    const { rules, hidden_rules: withoutPeers } = await blue.does("GET /firewalls/lan");
+    assert.deepEqual([rules, withoutPeers.length], [[], peers.length]);
   });
 
   await t.step("every rule is for a route that exists", () => {
