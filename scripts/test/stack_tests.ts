@@ -15,6 +15,7 @@ export const STACK_TESTS: readonly string[] = [
   "lab/features/adoption/running_guest",
   "lab/features/backups/backups",
   "lab/features/cluster_test/single_host",
+  "lab/features/ha/ha",
   "lab/features/imports/live_import",
   "lab/features/replication/replication",
   "lab/features/snapshot_jobs/snapshot_jobs",

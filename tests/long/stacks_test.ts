@@ -1,0 +1,32 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Shows that `deno task test stacks` is worth its time: it finds two faults that release 0.5.0 was shipped with. */
+import assert from "node:assert/strict";
+import { run } from "../../scripts/command.ts";
+import { ROOT } from "../../scripts/paths.ts";
+import { STACK_TESTS } from "../../scripts/test/stack_tests.ts";
+
+const RELEASE_0_5_0 = "50cb5d88";
+/** This includes building the stack's root and the release. */
+const TIMEOUT_MS = 60 * 60_000;
+
+/** Runs one of the stacks' test files with the executable of 0.5.0, which must fail. Returns the output. */
+async function failingRun(stack: string, file: string): Promise<string> {
+  assert.ok(STACK_TESTS.includes(file), `the stacks do not run ${file}`);
+  const runner = [Deno.execPath(), "run", "--allow-all", `${ROOT}/scripts/test.ts`];
+  const args = ["stacks", "--stack", stack, "--release", RELEASE_0_5_0, "--no-build", file];
+  const { code, stdout, stderr } = await run([...runner, ...args], { cwd: ROOT, timeoutMs: TIMEOUT_MS });
+  assert.equal(code, 1, stdout + stderr);
+  assert.match(stdout, /\n\d+ passed, [1-9]\d* failed\n$/);
+  return stdout;
+}
+
+Deno.test("the stacks find that 0.5.0 loses a guest's writes on the QEMU of backports", async () => {
+  const output = await failingRun("backports", "tests/lab/writing_guest_test.ts");
+  assert.match(output, /the QEMU of backports lost [1-9]/, "this test needs a QEMU that has the defect");
+  assert.match(output, /has lost \d+ of \d+ acknowledged writes/);
+});
+
+Deno.test("the stacks find that 0.5.0 fails to migrate a VM after a backup on libvirt 12", async () => {
+  const output = await failingRun("sid", "tests/lab/migration_bitmaps_test.ts");
+  assert.match(output, /Bitmap already exists/);
+});
