@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * `deno task stack [--share PATH]… STACK [COMMAND…]`: runs a command, or a shell, as root on another Debian
- * with its QEMU and libvirt. The project, Deno, their caches and the shared paths are this machine's. Whatever
- * else the command changes or starts is gone when it ends.
+ * with its QEMU and libvirt. The project, Deno, their caches and the shared paths are this machine's.
+ * Whatever else the command changes or starts is gone when it ends.
  *
  *     deno task stack sid deno test --allow-all --no-check tests/lab/snapshots_test.ts
  *     deno task stack backports sh -c 'deno task lab up && deno task lab exec virt1 virsh version'

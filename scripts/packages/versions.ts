@@ -20,8 +20,8 @@ export async function libvirtInApt(): Promise<string | undefined> {
 
 /**
  * Returns the arguments with which apt installs these packages beside those that came from backports. The
- * packages of one source need each other in the same version, but apt takes no backport unless it is asked to.
- * Making backports the target release would replace more than that, such as Debian's own QEMU.
+ * packages of one source need each other in the same version, but apt takes no backport unless it is asked
+ * to. Making backports the target release would replace more than that, such as Debian's own QEMU.
  */
 export async function matchingBackports(names: readonly string[]): Promise<readonly string[]> {
   const format = "--showformat=${db:Status-Status} ${source:Package} ${Version}\\n";

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** `install.ts STACK`: runs in a new Debian, and installs that stack's QEMU and libvirt and the lab's packages. */
+/**
+ * `install.ts STACK`: runs in a new Debian, and installs that stack's QEMU and libvirt and the lab's
+ * packages.
+ */
 import { must } from "../command.ts";
 import { ensurePackages } from "../packages.ts";
 import { printedProgress } from "../progress.ts";

@@ -9,7 +9,9 @@ import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { must } from "../command.ts";
 
-/** The scan reads one L2 table for each 512 MiB that has data. These limits make it last about two seconds. */
+/**
+ * The scan reads one L2 table for each 512 MiB that has data. These limits make it last about two seconds.
+ */
 const L2_TABLES = 40;
 const READS_PER_SECOND = 20;
 

@@ -10,7 +10,9 @@ import type { Stack } from "./stacks.ts";
 const WEEK_MS = 7 * 24 * 60 * 60_000;
 const BUILD_TIMEOUT_MS = 60 * 60_000;
 
-/** However this process ends, the script ends with it, and so do all processes that the script has started. */
+/**
+ * However this process ends, the script ends with it, and so do all processes that the script has started.
+ */
 const FRESH_ROOT = ["setpriv", "--pdeathsig", "KILL", `${ROOT}/scripts/fresh_root.sh`];
 
 /** The variables that a command in a root inherits. */
@@ -22,7 +24,10 @@ export interface StackRoot extends Disposable {
   command(argv: readonly string[]): string[];
 }
 
-/** The name of a root in the cache. It changes with the lab's packages, and weekly, since Debian's change too. */
+/**
+ * The name of a root in the cache. It changes with the lab's packages, and weekly, since Debian's change
+ * too.
+ */
 export async function rootName(stack: Stack, packages: readonly string[], nowMs: number): Promise<string> {
   return `${Math.floor(nowMs / WEEK_MS)}-${await hashOf([stack.suite, ...stack.backports, ...packages])}`;
 }

@@ -57,7 +57,10 @@ export function onStack(part: Part, { name: stack }: Stack): Part {
   return { ...part, name: `${stack}: ${part.name}`, needs: [...part.needs, surveyName(stack)], stack };
 }
 
-/** Returns what goes before a command to run it as root on a stack, where it can write to a directory of ours. */
+/**
+ * Returns what goes before a command to run it as root on a stack, where it can write to a directory of
+ * ours.
+ */
 export function stackPrefix(stack: string, directory: string): readonly string[] {
   return [Deno.execPath(), "run", "--allow-all", `${ROOT}/scripts/stack.ts`, "--share", directory, stack];
 }

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Shows that `deno task test stacks` is worth its time: it finds two faults that release 0.5.0 was shipped with. */
+/**
+ * Shows that `deno task test stacks` is worth its time: it finds two faults that release 0.5.0 was shipped
+ * with.
+ */
 import assert from "node:assert/strict";
 import { run } from "../../scripts/command.ts";
 import { ROOT } from "../../scripts/paths.ts";
