@@ -6,13 +6,12 @@ import { LOG_LEVELS, type LogLevel } from "../../../diagnostics/log.ts";
 import type { RecentLog } from "../../../diagnostics/recent_log.ts";
 import { libvirtName } from "../../../domain_xml/libvirt_name.ts";
 import type { HostMonitor } from "../../../host/monitor.ts";
+import { readQemuLog } from "../../../libvirt/qemu_log.ts";
 import type { LogTail } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { unknownVm } from "../../../model/error_texts.ts";
-import { SERIAL_LOGS_ROOT } from "../../../model/paths.ts";
 import { redactText } from "../../../model/redact.ts";
-import { LOG_BYTES, readJournal, readLog } from "../../../posix/system_logs.ts";
-import { unlessMissing } from "../../../posix/unless_missing.ts";
+import { LOG_BYTES, readJournal } from "../../../posix/system_logs.ts";
 import { parseIfJson } from "../../../std/json.ts";
 
 export interface LogFilter {
@@ -69,19 +68,6 @@ export async function readVmLog(
   if (domain === undefined) throw unknownVm(vm, "read the QEMU log of");
   const text = await readQemuLog(libvirtName(domain.xml ?? "") ?? vm, LOG_BYTES);
   return { source: "file", lines: redactedTail(text, lines) };
-}
-
-/** The end of a domain's log, not redacted. virtlogd rotates it to .0, and logrotate to .1. */
-export async function readQemuLog(
-  name: string,
-  maxBytes: number,
-  directory: string = SERIAL_LOGS_ROOT,
-): Promise<string> {
-  const path = `${directory}/${name}.log`;
-  const size = (await unlessMissing(Deno.stat(path)))?.size ?? 0;
-  const rest = Math.max(0, maxBytes - size);
-  const rotated = await readLog(`${path}.0`, rest) ?? await readLog(`${path}.1`, rest) ?? "";
-  return rotated + (await readLog(path, maxBytes) ?? "");
 }
 
 /** Redacts before it cuts, because a secret can span several lines. */

@@ -5,7 +5,8 @@ import { journalFormat } from "../../../../lib/daemon/journal.ts";
 import { jsonFormat, type LogEntry, textFormat } from "../../../../lib/daemon/log.ts";
 import { LOG_LEVELS } from "../../../../lib/diagnostics/log.ts";
 import { RecentLog } from "../../../../lib/diagnostics/recent_log.ts";
-import { readableLine, readDaemonLog, readQemuLog } from "../../../../lib/features/host_facts/server/logs.ts";
+import { readableLine, readDaemonLog } from "../../../../lib/features/host_facts/server/logs.ts";
+import { readQemuLog } from "../../../../lib/libvirt/qemu_log.ts";
 import { redactText } from "../../../../lib/model/redact.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 
