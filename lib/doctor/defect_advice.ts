@@ -14,10 +14,16 @@ export interface EngineReport {
   /** Only for a QEMU that is not the installed one: the VMs that still run it. */
   readonly vms?: readonly string[];
   readonly defects: readonly DefectId[];
+  /** The defects for which a test, not the version, has decided whether they are in `defects`. */
+  readonly tested?: readonly DefectId[];
 }
 
-export function engineReport({ engine, version, vms }: EngineVersion): EngineReport {
-  return { engine, version: dotted(version), ...vms && { vms }, defects: defectsOf(engine, version) };
+export function engineReport({ engine, version, vms, losesWrites }: EngineVersion): EngineReport {
+  const report = { engine, version: dotted(version), ...vms && { vms }, defects: defectsOf(engine, version) };
+  if (losesWrites === undefined) return report;
+  const tested = ["qemu_mirror_start"] as const;
+  const others = report.defects.filter((id) => id !== "qemu_mirror_start");
+  return { ...report, defects: losesWrites ? [...tested, ...others] : others, tested };
 }
 
 /** What the administrator should do about these engines. Defects that virtxd avoids need nothing. */
@@ -28,8 +34,9 @@ export function defectAdvice(reports: readonly EngineReport[]): readonly Problem
       const { summary, remedy } = ENGINE_DEFECTS[id];
       if (remedy === undefined || (report.vms && installed.includes(id))) return [];
       const restart = "The installed QEMU has the fix: migrate these VMs, or stop and start them. ";
+      const certainty = report.tested?.includes(id) ? "as a test has shown" : "unless the fix was backported";
       return [{
-        what: `${summary} (${id}). ${subjectOf(report)} has this defect, unless the fix was backported`,
+        what: `${summary} (${id}). ${subjectOf(report)} has this defect, ${certainty}`,
         todo: `${report.vms ? restart : ""}${remedy.replaceAll("`", "")}`,
       }];
     })

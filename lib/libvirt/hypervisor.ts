@@ -44,6 +44,7 @@ import type { DomainJob } from "./bindings/job.ts";
 import { Link } from "./calls/link.ts";
 import { carryOut } from "./live_actions.ts";
 import { MigrationJobs } from "./migration/migration_jobs.ts";
+import { MirrorSafety } from "./mirror_safety.ts";
 import { Mirrors } from "./mirrors.ts";
 import { activeNetworks } from "./bindings/network.ts";
 import * as node from "./bindings/node.ts";
@@ -121,6 +122,7 @@ export class Hypervisor implements AsyncDisposable {
   readonly secrets: LibvirtSecrets;
   readonly agents: GuestAgents;
   readonly mirrors: Mirrors;
+  readonly mirrorSafety: MirrorSafety;
   readonly snapshots: GuestSnapshots;
   readonly backups: GuestBackups;
   readonly screens: Screens;
@@ -179,6 +181,7 @@ export class Hypervisor implements AsyncDisposable {
     this.secrets = new LibvirtSecrets(scheduler);
     this.agents = new GuestAgents(scheduler, nameOf);
     this.mirrors = new Mirrors(scheduler);
+    this.mirrorSafety = new MirrorSafety(this, log);
     this.snapshots = new GuestSnapshots(scheduler, nameOf);
     this.backups = new GuestBackups(scheduler);
     this.screens = new Screens(scheduler);

@@ -70,3 +70,15 @@ Deno.test(
     assert.equal(versions.of(child.pid), undefined);
   },
 );
+
+Deno.test("doctor trusts its test for lost writes more than the version", () => {
+  const advice = (version: string, losesWrites: boolean) =>
+    JSON.stringify(
+      defectAdvice([engineReport({ engine: "QEMU", version: versionNumber(version), losesWrites })]),
+    );
+  assert.match(
+    advice("7.2.22", true),
+    /qemu_mirror_start\). QEMU 7.2.22 has this defect, as a test has shown/,
+  );
+  assert.doesNotMatch(advice("10.0.2", false), /qemu_mirror_start/);
+});
