@@ -16,6 +16,7 @@ import {
   SNAPSHOT_COPIES_NEED,
   SNAPSHOTS_NEED,
   TPM_NEED,
+  WHOLE_COPIES_NEED,
 } from "../model/definition/needs.ts";
 import { whyNoChain } from "../model/storage/chain_limit.ts";
 import type { Libc } from "../posix/libc.ts";
@@ -153,6 +154,7 @@ export class Equipment {
             SNAPSHOTS_NEED,
             SNAPSHOT_COPIES_NEED,
             COPIES_NEED,
+            WHOLE_COPIES_NEED,
             TPM_NEED,
             PROTECTION_NEED,
             REPLICATION_NEED,

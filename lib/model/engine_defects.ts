@@ -46,7 +46,9 @@ const DEFECTS = {
       "its package 10.0.10 of June 2026. The 10.0.2 of Debian 12's backports lacks it.",
     consequence: "QEMU does not track writes during the job's first scan of the disk. The job succeeds " +
       "and `qemu-img check` finds nothing, but the disk has old data in those places.",
-    handling: "virtxd pauses the guest during that scan, on every version.",
+    handling: "virtxd tests each QEMU executable for it, whatever its version. Unless the test passes, the " +
+      "guest is paused during the scan of a merge or move, and a migration copies local disks whole, which " +
+      "needs no scan. A guest whose executable an update has replaced is judged by its version.",
     remedy: "Upgrade QEMU before you merge or copy a running VM's disks with virsh. A VM may have lost " +
       "writes if virsh or virtxd up to 0.5.0 deleted one of its snapshots, or cloned or exported it, or " +
       "moved its disks, while it ran on such a QEMU. Check its file systems and databases, and keep the " +

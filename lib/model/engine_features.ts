@@ -19,6 +19,8 @@ const FIRST_VERSIONS = {
   libvirt_xml_under_job: "11.0",
   /** The CPU flags ht and cmp_legacy follow from a guest's topology, and are reported like other flags. */
   qemu_topology_flags: "10.0",
+  /** A mirror copies only the allocated parts of a disk if its target reads as zeros. */
+  qemu_sparse_mirror: "10.1",
 } as const;
 
 /** @param version of the engine that the feature's name begins with, as libvirt encodes it */

@@ -39,6 +39,7 @@ export const PROBLEM_CODES = {
   connections_exhausted: ["warning", "Find the client with ss -tn on the host"],
   conntrack_full: ["warning", "Raise net.netfilter.nf_conntrack_max, or find the cause with conntrack -L"],
   definition_unreadable: ["warning", "Correct the definition with virsh edit"],
+  disk_copy_behind: ["warning", "Wait for fewer writes, or cancel the operation and limit the disk first"],
   disk_evicted: ["critical", "Run virtx vm kill, then virtx vm start; acknowledged writes are safe"],
   disk_missing: ["critical", "Mount the pool on the host, or restore the disk"],
   disk_shared: ["critical", "Remove the disk from all VMs but one"],

@@ -76,6 +76,7 @@ const StoredMigration: z.ZodType<MigrationRecord> = z.object({
       thick: z.boolean(),
       neededMiB: z.int(),
       base: z.string().optional(),
+      isCopiedWhole: z.literal(true).optional(),
       inode: z.string(),
       born: z.string().optional(),
     })),

@@ -248,6 +248,13 @@ export class QemuImg {
     await this.#run({ program, path, args, maxMiB, content: overlay, isRemote: !!content.remote }, signal);
   }
 
+  /** Makes the first sector of a new qcow2 image non-zero. Its base stays closed. Throws as {@link fill}. */
+  async writeFiller(path: string, bytes: number): Promise<void> {
+    const args = ["-c", "write -q -P 255 0 512", opened({ file: path, format: "qcow2" })];
+    const program = this.#program.replace(/img$/, "io");
+    await this.#run({ program, path, args, others: [path], maxMiB: bytes / 2 ** 20 });
+  }
+
   /** Writes content in another format to an existing file of ours. Throws as {@link fill}. */
   async convert(content: Content, { path, format, maxMiB }: Target, signal?: AbortSignal): Promise<void> {
     const options = format === "vmdk" ? ["-o", "subformat=streamOptimized"] : []; // as in an OVA

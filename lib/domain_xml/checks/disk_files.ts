@@ -92,6 +92,11 @@ export function mirrorTo(live: string, path: string): Mirror | undefined {
   };
 }
 
+/** The format of a disk's top layer, such as "qcow2". */
+export function formatOf(xml: string, path: string): string | undefined {
+  return attribute(child(disksIn(xml).find((one) => sourcePath(one) === path), "driver"), "type");
+}
+
 /** The file and the format of a disk in a definition, as the destination of virDomainBlockCopy. */
 export function mirrorXml(xml: string, path: string): string {
   const disk = disksIn(xml).find((one) => sourcePath(one) === path);

@@ -18,6 +18,9 @@ export interface DomainJob {
   readonly dataTotal: number | undefined;
   readonly dataProcessed: number | undefined;
   readonly dataRemaining: number | undefined;
+  /** Of the disks that are copied. What the guest writes again is added to both. */
+  readonly diskTotal?: number | undefined;
+  readonly diskProcessed?: number | undefined;
   readonly memoryTotal: number | undefined;
   readonly memoryProcessed: number | undefined;
   readonly memoryRemaining: number | undefined;
@@ -60,6 +63,8 @@ function jobOf(type: number, figures: TypedParameters): DomainJob {
     dataTotal: figures.number("data_total") ?? figures.number("disk_total"),
     dataProcessed: figures.number("data_processed") ?? figures.number("disk_processed"),
     dataRemaining: figures.number("data_remaining"),
+    diskTotal: figures.number("disk_total"),
+    diskProcessed: figures.number("disk_processed"),
     memoryTotal: figures.number("memory_total"),
     memoryProcessed: figures.number("memory_processed"),
     memoryRemaining: figures.number("memory_remaining"),

@@ -41,6 +41,9 @@ export const COPIES_NEED = "format:local disks";
 /** An earlier version would not take the files of their snapshots. */
 export const SNAPSHOT_COPIES_NEED = "format:local snapshots";
 
+/** An earlier version would leave those files empty, so that QEMU does not copy them whole. */
+export const WHOLE_COPIES_NEED = "format:whole disk copies";
+
 /** An earlier version would give a VM an empty TPM after a cold migration. */
 export const TPM_NEED = "format:TPM state";
 

@@ -8,6 +8,11 @@ import type { LocalDisk } from "../vm.ts";
 export interface LocalFile extends LocalDisk {
   /** For the top layer of a disk: its backing file. */
   readonly base?: string | undefined;
+  /**
+   * Whether QEMU is made to copy every sector, with the data of the backing files. It then skips the scan in
+   * which it might lose writes; libvirt cannot resume a guest during a migration, so no pause can cover that.
+   */
+  readonly isCopiedWhole?: true | undefined;
 }
 
 export function isMirrored({ target }: LocalFile): boolean {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
+import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import type { Difference } from "../../domain_xml/live/difference.ts";
@@ -54,6 +55,7 @@ export interface GuestEditOptions extends GuestStepsOptions {
   };
   readonly work: { requireOpen(what: string): void };
   readonly log: Logger;
+  readonly health?: Health | undefined;
 }
 
 /** The change of the definition in which a guest takes part. */

@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { isEncrypted, layersOver, mirrorTo, mirrorXml } from "../../domain_xml/checks/disk_files.ts";
+import {
+  formatOf,
+  isEncrypted,
+  layersOver,
+  mirrorTo,
+  mirrorXml,
+} from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -20,13 +26,12 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import { needsActivation } from "../../model/storage/disk_ref.ts";
 import { withMoreLeases } from "./change_plan.ts";
 import { whyUnleasable } from "../leases/volume_leases.ts";
-import { DomainState } from "../../libvirt/bindings/constants.ts";
+import { MirrorJob, type PausedStart } from "../mirrors/mirror_job.ts";
 
 /** How often libvirt is asked whether the copy is ready. */
 const LOOK_MS = 250;
-/** How many looks pass between two attempts to let the copy catch up, and how little must be left for one. */
-const CATCH_UP_LOOKS = 20;
-const CATCH_UP_BYTES = 64 << 20;
+/** The longest pause while QEMU clears a raw target, which some storage does by writing zeros. */
+const CLEARING_MS = 10_000;
 
 /**
  * An update that moves one disk of a running guest to another file. QEMU copies the disk while the guest
@@ -145,38 +150,55 @@ export class LiveMove {
     const [top = path] = layersOver(newXml, path);
     const labelled = await readyToOpen(this.#o, { uuid, xml: newXml }, this.#what);
     await using _active = needsActivation(path) ? await this.#o.storage.disks.activate(path) : undefined;
-    await hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path), top !== path);
-    await fault?.("update.mirroring");
-    control?.follow(async () => {
-      const { done, total } = await hypervisor.mirrors.progress(uuid, this.#target);
-      return { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20), rate: 0, timeleft: 0 };
-    });
-    const poll = patientPoll(hypervisor, () => hypervisor.liveXml(uuid));
-    for (let looks = 1;; await delay(LOOK_MS)) {
+    const checkCancelled = (): void => {
       unlessCancelled(control, this.#what);
       this.#o.work.requireOpen(`move disk "${this.#disk.source}"`);
-      const live = await poll();
-      if (live === undefined) continue;
-      const mirror = mirrorTo(live, top);
+    };
+    using job = new MirrorJob(this.#o, {
+      vm: { uuid, name: this.#domain.summary.name },
+      path: this.#disk.source,
+      target: this.#target,
+      checkCancelled,
+      whilePaused: async (task) => {
+        await hypervisor.suspend(uuid); // undoing resumes it, too
+        const result = await task();
+        await hypervisor.resume(uuid);
+        return result;
+      },
+    });
+    const isShallow = top !== path;
+    const begin = () => hypervisor.mirrors.begin(uuid, this.#target, mirrorXml(labelled, path), isShallow);
+    // All of a raw disk counts as data, so its scan can miss nothing.
+    if (!isShallow && formatOf(this.#domain.xml, this.#disk.source) === "raw") await begin();
+    else await job.start(begin, isShallow ? {} : this.#fullCopyStart(formatOf(newXml, path)));
+    await fault?.("update.mirroring");
+    control?.follow(() => job.progress);
+    const poll = patientPoll(hypervisor, async () => ({
+      progress: await hypervisor.mirrors.progress(uuid, this.#target),
+      live: await hypervisor.liveXml(uuid),
+    }));
+    for (;; await delay(LOOK_MS)) {
+      checkCancelled();
+      const now = await poll();
+      if (now === undefined) continue;
+      const mirror = mirrorTo(now.live, top);
       if (mirror?.isReady) return;
       if (mirror === undefined) {
         throw this.#failure("QEMU has stopped copying: the guest has ended, or a pool is full or fails");
       }
-      if (looks++ % CATCH_UP_LOOKS === 0) await this.#catchUp();
+      await job.follow(now.progress);
     }
   }
 
-  /** A mirror only gets ready when nothing is left to copy, which a busy guest may never allow. */
-  async #catchUp(): Promise<void> {
-    const { hypervisor } = this.#o;
-    const { uuid } = this.#domain;
-    const progress = patientPoll(hypervisor, () => hypervisor.mirrors.progress(uuid, this.#target));
-    const { done = 0, total = 0 } = await progress() ?? {};
-    if (done === 0 || total - done > CATCH_UP_BYTES) return;
-    if ((await hypervisor.state(uuid)).state !== DomainState.running) return;
-    await hypervisor.suspend(uuid); // undoing resumes it, too
-    await delay(LOOK_MS);
-    await hypervisor.resume(uuid);
+  /**
+   * If the disk discards, QEMU clears the target before its scan, and so during the pause. A qcow2 file needs
+   * all of its tables for that, which a rehearsal allocates.
+   */
+  #fullCopyStart(targetFormat: string | undefined): PausedStart {
+    if (targetFormat === "qcow2") return { rehearses: this.#disk.discard === true };
+    const why = "its QEMU may lose writes at the start of a copy, and the new disk takes too long to clear " +
+      "for a pause. Upgrade QEMU and restart or migrate the VM, or move the disk while the VM is off";
+    return { limit: { ms: CLEARING_MS, error: this.#failure(why) } };
   }
 
   get #what(): string {

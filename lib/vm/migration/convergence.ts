@@ -114,6 +114,9 @@ function isFallingBehind({ memoryRate = 0, memoryDirtyRate = Infinity }: DomainJ
 
 function progressOf(job: DomainJob): string {
   const mib = (bytes = 0) => Math.round(bytes / 2 ** 20);
+  if (job.diskTotal && !job.memoryTotal) {
+    return `${ceilSize(mib(job.diskTotal - (job.diskProcessed ?? 0)))} of its disks left to copy`;
+  }
   return `pass ${job.iteration ?? 0} over its memory, ${ceilSize(mib(job.memoryRemaining))} left, ${
     mib(job.memoryDirtyRate)
   } MiB/s written, ${mib(job.memoryRate)} MiB/s sent`;

@@ -10,8 +10,8 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { DiskCopies, MigrationRecord } from "../../registry/migration_record.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import type { LocalFile } from "../../model/storage/local_file.ts";
-import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
+import { chainsIn, readTree } from "../../domain_xml/copies/snapshots.ts";
 import { chainOf, topOf } from "../../model/storage/snapshot_tree.ts";
 import { measureSnapshotFiles } from "./snapshot_files.ts";
 
@@ -22,6 +22,7 @@ export function localDisksIn(storage: Pick<Storage, "pools">, xml: string): read
 
 /**
  * Measures the local disks of a guest, and the files of their snapshots.
+ * @param isScanSafe whether its QEMU is proven to track writes while a mirror scans a disk
  * @throws VirtxError conflict: one cannot be copied
  */
 export async function measureLocalDisks(
@@ -29,6 +30,7 @@ export async function measureLocalDisks(
   live: string,
   definition: string,
   def: Vmdef,
+  isScanSafe: boolean,
 ): Promise<readonly LocalFile[]> {
   const disks: LocalFile[] = [];
   const tree = readTree(definition);
@@ -49,10 +51,20 @@ export async function measureLocalDisks(
       const target = guestTarget(live, path) ?? "";
       if (target === "") throw new VirtxError("conflict", "libvirt has no name for it");
       const thick = isThick(top);
-      const ownMiB = base ? await storage.layers.physicalMiB(top) : physicalMiB;
+      // All of a raw disk counts as data, so its scan can miss nothing.
+      const isCopiedWhole = !isScanSafe && format !== "raw";
+      const ownMiB = base && !isCopiedWhole ? await storage.layers.physicalMiB(top) : physicalMiB;
       // QEMU writes the holes of a raw disk as zeros, unless the disk discards.
       const neededMiB = thick || format === "raw" ? toMiB(bytes) : ownMiB;
-      disks.push({ path: top, target, bytes, thick, neededMiB, ...base && { base } });
+      disks.push({
+        path: top,
+        target,
+        bytes,
+        thick,
+        neededMiB,
+        ...base && { base },
+        ...isCopiedWhole && { isCopiedWhole },
+      });
     });
   }
   const ofSnapshots = await onStorage(
@@ -60,6 +72,12 @@ export async function measureLocalDisks(
     () => measureSnapshotFiles(storage, definition, isThick),
   );
   return [...ofSnapshots.filter(({ path }) => disks.every((disk) => disk.path !== path)), ...disks];
+}
+
+/** The paths by which users know the disks that QEMU mirrors. The record has those of their top layers. */
+export function mirroredPaths({ disks }: DiskCopies, definition: string): readonly string[] {
+  const chains = [...chainsIn(definition)];
+  return disks.filter(isMirrored).map(({ path }) => chains.find(([, [top]]) => top === path)?.[0] ?? path);
 }
 
 /** What the record of a migration says about these disks. Undefined if there are none. */

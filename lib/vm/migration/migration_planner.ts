@@ -47,6 +47,8 @@ export interface MigrationPlan {
   readonly initiator: string | undefined;
   /** The disks that are copied along. */
   readonly copied: readonly LocalFile[];
+  /** The warning that they will take more space on the target. */
+  readonly flattening: string | undefined;
   readonly transport: Transport;
   /** The settings that the target's libvirt drops, in words. */
   readonly loss: string | undefined;
@@ -109,6 +111,7 @@ export class MigrationPlanner {
       copied,
       initiator: best.initiator,
       loss: best.obstacles.find(({ code }) => code === "settings")?.message,
+      flattening: flattened(request)[0]?.message,
       shortage: best.obstacles.find(({ code }) => code === "memory")?.message,
       transport: this.#o.rekeying.transport({ ...options, host: best.host }, request.check, best),
     };
@@ -159,6 +162,7 @@ export class MigrationPlanner {
         ...tied,
         ...kept(verdict),
         ...untold,
+        ...flattened(request),
         ...leftLocal(request, verdict),
         ...this.#unconfirmedLeases(request, verdict),
         ...unconfirmedNeeds(check, verdict),
@@ -322,6 +326,15 @@ function leftLocal({ uncopied }: MigrationRequest, { obstacles }: MigrationVerdi
   return [
     against("disk_local", "a running VM can take its local disks along (virtx vm migrate --copy-disks)"),
   ];
+}
+
+/** Warns that top layers get the data of their snapshots, see LocalFile.isCopiedWhole. */
+function flattened({ copied }: MigrationRequest): MigrationObstacle[] {
+  if (!copied.some(({ base, isCopiedWhole }) => base && isCopiedWhole)) return [];
+  const message =
+    "its QEMU may lose writes when it copies only the top layer of a disk, so that layer gets " +
+    "the data of the snapshots too, and takes more space; an upgrade of QEMU and a restart avoid that";
+  return [{ ...against("disk_copy", message), soft: true }];
 }
 
 /** A host that knows nothing of needs would take a VM that cannot start there. */

@@ -29,7 +29,9 @@ import {
   PROTECTION_NEED,
   SNAPSHOT_COPIES_NEED,
   TPM_NEED,
+  WHOLE_COPIES_NEED,
 } from "../../model/definition/needs.ts";
+import { hasFeature } from "../../model/engine_features.ts";
 import { managedNicsIn } from "../../host/nics.ts";
 import { allDisks, isWritten, vcpus } from "../../model/vm.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
@@ -90,7 +92,15 @@ export async function describeForTarget(
   );
   const nets = [...def.nets, ...next.nets.filter(({ name }) => def.nets.every((net) => net.name !== name))];
   const named = new Set([...disks, ...files].map(({ path }) => path));
-  const copied = copiesDisks ? await measureLocalDisks(storage, xml, definition, def) : [];
+  const copied = copiesDisks
+    ? await measureLocalDisks(
+      storage,
+      xml,
+      definition,
+      def,
+      await hypervisor.mirrorSafety.isProven(uuid, xml),
+    )
+    : [];
   for (const { path } of copied) named.delete(path);
   const { comparable, unseen } = await diskPlaces(o, [...named], platform);
   const paths = [...comparable, ...(Seed.isAttached(uuid, xml) ? [seedPath(uuid)] : [])];
@@ -106,6 +116,9 @@ export async function describeForTarget(
   const tpm = live ? undefined : tpmVersion(xml);
   const needs = [
     ...copied.every(isMirrored) ? [] : [SNAPSHOT_COPIES_NEED],
+    ...copied.some(({ isCopiedWhole }) => isCopiedWhole) && hasFeature("qemu_sparse_mirror", version)
+      ? [WHOLE_COPIES_NEED]
+      : [],
     ...tpm ? [TPM_NEED] : [],
     ...hasDeletionProtection(definition) ? [PROTECTION_NEED] : [],
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),

@@ -4,6 +4,8 @@ import type { MigrationOptions } from "../../libvirt/migration/migration.ts";
 import { MigrationState } from "../../model/enums.ts";
 import type { MigrationInfo } from "../../model/vm.ts";
 import type { MigrationRecord } from "../../registry/migration_record.ts";
+import { CopyPace } from "../mirrors/copy_pace.ts";
+import type { LagReport } from "../mirrors/lag_report.ts";
 import { Convergence } from "./convergence.ts";
 import { NO_MIGRATION } from "./migration_progress.ts";
 import { isLive } from "./migration_settlement.ts";
@@ -13,6 +15,8 @@ import { isMirrored } from "../../model/storage/local_file.ts";
 export class MigrationRun {
   readonly record: MigrationRecord;
   readonly convergence: Convergence;
+  /** The pace at which its local disks are copied. */
+  readonly pace = new CopyPace();
   /**
    * Aborts a migration that this process has started. One of an earlier process is aborted through libvirt's
    * job.
@@ -38,7 +42,7 @@ export class MigrationRun {
    */
   hasStayed = false;
 
-  constructor(record: MigrationRecord) {
+  constructor(record: MigrationRecord, readonly lagReport: LagReport) {
     const { source, target, startedAt } = record;
     this.record = record;
     this.convergence = new Convergence(record.options);
@@ -52,6 +56,7 @@ export class MigrationRun {
 
   /** Tells those who wait that it has ended. */
   end(): void {
+    this.lagReport.update(undefined);
     this.#ended.resolve();
   }
 
@@ -93,8 +98,8 @@ export class MigrationRuns {
     return this.underWay(vm)?.info ?? this.#last.get(vm);
   }
 
-  enter(record: MigrationRecord): MigrationRun {
-    const run = new MigrationRun(record);
+  enter(record: MigrationRecord, lagReport: LagReport): MigrationRun {
+    const run = new MigrationRun(record, lagReport);
     this.#runs.set(record.vm, run);
     return run;
   }
@@ -134,7 +139,7 @@ export function migrationOf(record: MigrationRecord, address: string): Migration
       ...(connections > 0 && { parallelConnections: connections }),
       ...(bandwidth > 0 && { bandwidthMiBps: bandwidth }),
       ...(mirrored.length > 0 && { copiedDisks: mirrored.map(({ target }) => target) }),
-      ...(mirrored.some(({ base }) => base) && { copiesTopsOnly: true }),
+      ...(mirrored.some(({ base, isCopiedWhole }) => base && !isCopiedWhole) && { copiesTopsOnly: true }),
     },
   };
 }

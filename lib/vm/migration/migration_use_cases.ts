@@ -89,9 +89,19 @@ export class MigrationUseCases {
       const { def: { name } } = readable(domain, "migrate");
       await attachments.leave(domain, options.migration_type === MigrationType.live);
       const verb = `migrate VM "${name}"`;
-      const { target, dataAddress, unlocked, autostart, initiator, copied, transport, loss, shortage } =
-        await planner
-          .plan(uuid, domain.xml, options, verb);
+      const {
+        target,
+        dataAddress,
+        unlocked,
+        autostart,
+        initiator,
+        copied,
+        transport,
+        loss,
+        shortage,
+        flattening,
+      } = await planner
+        .plan(uuid, domain.xml, options, verb);
       // The originals of copied disks go to the trash.
       if (copied.length > 0) await this.#o.cloneBases.requireNone(domain, "migrate");
       await carryStart(this.#o.hypervisor, domain)
@@ -128,6 +138,7 @@ export class MigrationUseCases {
         this.#beginning.delete(uuid);
       }
       if (shortage !== undefined) control?.warn(`its new host may run out of memory (${shortage})`);
+      if (flattening !== undefined) control?.warn(flattening);
       if (loss !== undefined) {
         control?.warn(loss);
         this.#o.log.warn("a VM migrates to an older libvirt", { vm: uuid, target, loss });
@@ -155,7 +166,10 @@ export class MigrationUseCases {
     // If it cannot be aborted, the end of the migration tells why.
     const abort = () =>
       void migrations.abort(vm).catch(unlessDefect(log, "cannot abort a migration", { vm }));
-    control?.follow(() => remainder(migrations.info(vm)));
+    control?.follow(() => {
+      const progress = remainder(migrations.info(vm));
+      return progress && { ...progress, ...migrations.waitOf(vm) };
+    });
     control?.signal.addEventListener("abort", abort, { once: true });
     if (control?.signal.aborted) abort();
     const { state, target, reason } = await migration;

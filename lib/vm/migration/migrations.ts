@@ -18,6 +18,10 @@ import type { LocalVms } from "../local/local_vms.ts";
 import type { LunGuests } from "../ownership/lun_guests.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { originMessage } from "../operations/migration_origin.ts";
+import type { DomainJob } from "../../libvirt/bindings/job.ts";
+import { describeLag, type Lag } from "../mirrors/copy_pace.ts";
+import { LagReport, type LagReportOptions } from "../mirrors/lag_report.ts";
+import { mirroredPaths } from "./disk_copies.ts";
 import { progressOf } from "./migration_progress.ts";
 import { migrationOf, type MigrationRun, MigrationRuns } from "./migration_run.ts";
 import { isLive } from "./migration_settlement.ts";
@@ -27,7 +31,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { sendSnapshotFiles } from "./snapshot_files.ts";
 
 /** Dependencies of {@link Migrations}. */
-export interface MigrationsOptions extends MigrationSettlerOptions {
+export interface MigrationsOptions extends MigrationSettlerOptions, LagReportOptions {
   readonly inventory: Pick<Inventory, "host">;
   readonly vms: Pick<LocalVms, "nameOf" | "what">;
   readonly storage: Pick<Storage, "contents" | "disks" | "files" | "layers">;
@@ -135,6 +139,11 @@ export class Migrations implements AsyncDisposable {
   /** The current migration, or else the last one of this process. */
   info(vm: string): MigrationInfo | undefined {
     return this.#runs.info(vm);
+  }
+
+  /** What the current migration waits for, if its disk copies cannot catch up. */
+  waitOf(vm: string): LagReport["wait"] {
+    return this.#runs.underWay(vm)?.lagReport.wait ?? {};
   }
 
   /**
@@ -246,7 +255,7 @@ export class Migrations implements AsyncDisposable {
 
   #enter(record: MigrationRecord): MigrationRun {
     this.#o.monitor.leaving(record.vm, true);
-    return this.#runs.enter(record);
+    return this.#runs.enter(record, new LagReport(this.#o, record.vm));
   }
 
   /**
@@ -314,6 +323,8 @@ export class Migrations implements AsyncDisposable {
       if (job === undefined) return;
       const { convergence } = run;
       run.progress(job, progressOf(job, convergence.downtimeMs));
+      const lag = this.#lagOf(run, job);
+      run.lagReport.update(lag);
       const isLimited = hypervisor.migrations.areEncrypted && isLimitedByRekeying(run.record);
       const headroom = isLimited ? rekeying.headroom(options, job) : undefined;
       const action = convergence.next(job, job.timeElapsedMs ?? clock() - startedAt, headroom);
@@ -323,11 +334,24 @@ export class Migrations implements AsyncDisposable {
       else if (action.kind === "postcopy") await hypervisor.migrations.startPostCopy(vm);
       else {
         run.failure = `given up: ${action.reason}${lacksPostCopy ? `; ${rekeying.whyNoPostCopy}` : ""}`;
+        if (lag) run.failure += `; ${lag.reason}, so first run ${lag.remedy}`;
         await this.#giveUp(run);
       }
     } catch (error) {
       logFailure(log, "debug", "cannot follow a migration now", error, { vm });
     }
+  }
+
+  /** The memory follows once the disks have caught up. Until the deadline, only a steady lag counts. */
+  #lagOf({ record, pace }: MigrationRun, job: DomainJob): Lag | undefined {
+    const { vm, copies } = record;
+    if (copies === undefined || job.memoryTotal) return undefined;
+    const elapsedMs = job.timeElapsedMs ?? 0;
+    pace.add({ done: job.diskProcessed ?? 0, total: job.diskTotal ?? 0 }, elapsedMs);
+    const isLate = record.options.deadline > 0 && elapsedMs >= 1_000 * record.options.deadline;
+    if (!(isLate ? pace.isOutpaced : pace.isBehind)) return undefined;
+    const disks = mirroredPaths(copies, this.#o.monitor.domain(vm)?.xml ?? "");
+    return describeLag({ uuid: vm, name: this.#o.vms.nameOf(vm) }, disks, pace);
   }
 
   async #giveUp(run: MigrationRun): Promise<void> {

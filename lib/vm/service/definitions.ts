@@ -122,6 +122,7 @@ export function createDefinitionParts(
     checker,
     hostsWithout,
     variables,
+    health: options.health,
   });
   return { checker, details, creations, updates };
 }

@@ -71,6 +71,7 @@ export function createJournalingParts(
     definitionOf: (vm) => measuredDefinition(vm, options),
   });
   const disks = new DiskServices({
+    health,
     platform,
     work,
     shared,

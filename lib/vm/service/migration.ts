@@ -56,6 +56,7 @@ export function createMigrationParts(
     clock,
     log,
     fault,
+    health: options.health,
     records: options.migrations,
     operationLog,
     variables,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { chainsIn, readTree, withTree } from "../../domain_xml/copies/snapshots.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
@@ -41,6 +42,7 @@ export interface LayeredVmOptions {
   readonly cloneBases: Pick<CloneBases, "requireNone" | "whyNeeded">;
   readonly desired: Pick<DesiredStates, "isLeftOver">;
   readonly log: Logger;
+  readonly health?: Health | undefined;
   /** Fault points: `snapshot.` and the name of each step. */
   readonly fault?: FaultHook | undefined;
 }

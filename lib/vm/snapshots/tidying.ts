@@ -11,6 +11,8 @@ import * as trees from "../../model/storage/snapshot_tree.ts";
 import { allInOrder } from "../../std/concurrently.ts";
 import { delay } from "../../std/delay.ts";
 import { isSameData } from "../../std/json.ts";
+import type { CopyProgress } from "../mirrors/copy_pace.ts";
+import { MirrorJob } from "../mirrors/mirror_job.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
 import { deleteNative, rollBackNative } from "./native.ts";
@@ -257,31 +259,65 @@ export class Tidying {
     const { uuid } = this.vm;
     const isTop = trees.topOf(tree, layer.disk).id === layer.id;
     const [file = "", parent = ""] = trees.chainOf(tree, layer);
-    // An earlier virtxd may have begun it.
-    if (!(await hypervisor.mirrors.progress(uuid, target)).exists) {
-      const children = trees.childrenOf(tree, layer).map(trees.fileOf);
-      await hypervisor.mirrors.commit(uuid, target, { file, parent, isTop }, children);
-    }
+    const children = trees.childrenOf(tree, layer).map(trees.fileOf);
+    const commit = () => hypervisor.mirrors.commit(uuid, target, { file, parent, isTop }, children);
+    const checkCancelled = (): void => {
+      if (this.signal?.aborted) throw new VirtxError("cancelled", "it was cancelled");
+    };
+    using job = new MirrorJob(this.o, {
+      vm: { uuid, name: this.vm.domain.summary.name },
+      path: layer.disk,
+      target,
+      checkCancelled,
+      whilePaused: (task) => this.#whilePaused(tree, task),
+    });
+    if ((await hypervisor.mirrors.progress(uuid, target)).exists) {
+      // An earlier virtxd has begun it. Its mirror may have missed writes, so that one is begun again.
+      const live = await hypervisor.liveXml(uuid);
+      if (isTop && mirrorTo(live, parent) && !await hypervisor.mirrorSafety.isProven(uuid, live)) {
+        return await hypervisor.mirrors.cancel(uuid, target);
+      }
+    } else if (isTop) {
+      await job.start(commit).catch(async (error) => {
+        if (mirrorTo(await hypervisor.liveXml(uuid), parent)) await hypervisor.mirrors.cancel(uuid, target);
+        throw error;
+      });
+    } else await commit();
     await fault?.("snapshot.merging");
-    const poll = patientPoll(hypervisor, async (): Promise<"merged" | "ready" | undefined> => {
-      const { exists, done, total } = await hypervisor.mirrors.progress(uuid, target);
-      const progress = { done: Math.floor(done / 2 ** 20), total: Math.ceil(total / 2 ** 20) };
-      this.control?.follow(() => ({ ...progress, rate: 0, timeleft: 0 }));
+    this.control?.follow(() => job.progress);
+    const poll = patientPoll(hypervisor, async (): Promise<"merged" | "ready" | CopyProgress | undefined> => {
+      const { exists, ...progress } = await hypervisor.mirrors.progress(uuid, target);
       const live = await hypervisor.liveXml(uuid);
       // libvirt shortens the chain before it ends the job and takes QEMU's write access back.
       if (!chainsIn(live).get(layer.disk)?.includes(file)) return exists ? undefined : "merged";
       if (!exists) throw new VirtxError("storage", "QEMU has stopped merging: a pool is full or fails");
-      return isTop && mirrorTo(live, parent)?.isReady ? "ready" : undefined;
+      return isTop && mirrorTo(live, parent)?.isReady ? "ready" : progress;
     });
     for (let ms = FIRST_LOOK_MS;; ms = Math.min(2 * ms, LOOK_MS)) {
-      const job = await poll();
-      if (job === "merged") return;
-      if (job === "ready") return await this.#switchOver(tree, layer, target);
+      const state = await poll();
+      if (state === "merged") return;
+      if (state === "ready") return await this.#switchOver(tree, layer, target);
       if (this.signal?.aborted) {
         await hypervisor.mirrors.cancel(uuid, target);
-        throw new VirtxError("cancelled", "it was cancelled");
+        checkCancelled();
       }
+      if (state && isTop) await job.follow(state);
+      else if (state) job.show(state);
       await delay(ms);
+    }
+  }
+
+  /** The tree notes the pause, so that the next virtxd ends it. */
+  async #whilePaused<T>(tree: trees.SnapshotTree, task: () => Promise<T>): Promise<T> {
+    await this.vm.save({ ...tree, isPaused: true }, "pausing");
+    try {
+      await this.o.hypervisor.suspend(this.vm.uuid);
+      const result = await task();
+      await this.o.fault?.("snapshot.scanned");
+      return result;
+    } finally {
+      await this.#resume();
+      await this.vm.save(tree, "resume");
     }
   }
 

@@ -109,6 +109,8 @@ export class ArrivingDisks {
           thick,
         });
       }
+      // QEMU only skips its scan if the target has data. The mirror overwrites that.
+      if (file.isCopiedWhole) await qemuImg.writeFiller(temp, bytes);
     };
     await onStorage(
       `Cannot create disk "${path}"`,

@@ -7,6 +7,8 @@ import {
   MigrationSettler,
   type MigrationSettlerOptions,
 } from "../../../../lib/vm/migration/migration_settler.ts";
+import type { Logger } from "../../../../lib/diagnostics/log.ts";
+import { LagReport } from "../../../../lib/vm/mirrors/lag_report.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { numberedUuid } from "../../../support/vm_info.ts";
 
@@ -49,7 +51,7 @@ for (const isAbandoned of [false, true]) {
         VM,
         [disk],
       ),
-    });
+    }, new LagReport({ log: IDLE as Logger }, VM));
     run.isAbandoned = isAbandoned;
     const own = { storage, vms: { nameOf: () => "web1" }, clock: Date.now, fault: undefined };
     const options = new Proxy(own, { get: (_, part) => part in own ? Reflect.get(own, part) : IDLE });
