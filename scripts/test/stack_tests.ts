@@ -32,6 +32,8 @@ export const STACK_TESTS: readonly string[] = [
   "lab/migration_variables",
   "lab/snapshots",
   "lab/tls_migration",
+  "lab/untested_qemu",
+  "lab/writing_guest",
   "long/features/backups/live_restore",
   "long/layered_disks",
   "long/live_clone",

@@ -1,0 +1,54 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** A guest that writes faster than its disk is copied keeps a mirror from ending. virtxd says so. */
+import assert from "node:assert/strict";
+import { NumberingGuest } from "../lab/support/numbering_guest.ts";
+import { LOCAL_POOL, writingLab } from "../lab/support/writing_lab.ts";
+
+const REMEDY = /virtx vm update \w+ --disk \/\S+\.qcow2,bandwidth=1MiB,iops=\d+/;
+const PROBLEMS = "virtx problem list -o json";
+
+Deno.test("a copy that cannot catch up names the limit to set", async (t) => {
+  await using lab = await writingLab();
+  const { one, two } = lab;
+
+  // With clusters of 64 KiB or more, the guest dirties 2.3 MiB/s. The copies get 1 MiB/s.
+  for (
+    const [name, line] of [
+      ["move", "vm move-disk move /vms/ds/move.qcow2 /vms/ds/moved.qcow2"],
+      ["merge", "snapshot delete merge a --yes"],
+    ] as const
+  ) {
+    await t.step(`a ${name} is a problem until it is cancelled`, async () => {
+      const vm = await NumberingGuest.create(one, name, { disk: `/vms/ds/${name}.qcow2`, sizeMiB: 8_192 });
+      if (name === "merge") await one.must("virtx snapshot create merge a");
+      // So much data that the job is slowed down before it ends.
+      await one.must(`qemu-io -t unsafe -c 'write -q 4G 700M' ${vm.top}`);
+      await vm.start();
+      const copying = one.sh(`virtx ${line}`);
+      await one.must(`until virsh blockjob ${vm.uuid} vda --bandwidth 1; do sleep 0.02; done 2> /dev/null`);
+      await two.shows(PROBLEMS, /disk_copy_behind[^]*writes faster than its disk is copied/);
+      assert.match(await two.must(PROBLEMS), REMEDY);
+      const operations = JSON.parse(await one.must("virtx operation list -o json"));
+      const { id, progress } = operations.find(({ progress }: { progress?: object }) => progress);
+      assert.match(progress.waitsfor, REMEDY);
+      await one.must(`virtx operation cancel ${id}`);
+      await copying;
+      await vm.check();
+      await one.must(`virtx vm kill ${name} --yes`);
+      await one.shows(`${PROBLEMS} | grep -c disk_copy_behind`, /^0/);
+    });
+  }
+
+  await t.step("a migration gives up with a limit, and ends with it", async () => {
+    const db = await NumberingGuest.create(one, "db", { disk: `${LOCAL_POOL}/db.qcow2`, sizeMiB: 8_192 });
+    await db.start();
+    const migrate = "virtx vm migrate db --host virt2 --copy-disks --bandwidth 1MiB";
+    const { code, stderr } = await one.sh(`${migrate} --deadline 15s`);
+    assert.notEqual(code, 0);
+    assert.match(stderr, /time limit of 15 s: .* of its disks left to copy; the guest writes faster/);
+    await one.must(REMEDY.exec(stderr)?.[0] ?? assert.fail(stderr));
+    await one.must(migrate);
+    db.desk = two;
+    await db.check();
+  });
+});
