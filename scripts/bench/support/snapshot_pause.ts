@@ -4,16 +4,29 @@ import { percentile } from "./stall.ts";
 
 const ROUNDS = 5;
 
-/** The median pause of a running guest whose only snapshot is deleted, by QEMU's own timestamps. */
-export async function snapshotPauseMs(desk: CliHost, uuid: string): Promise<number> {
+/**
+ * The pauses of a guest while a shell line runs, in milliseconds by QEMU's own timestamps. The line can read
+ * QEMU's events so far in the file `events`.
+ */
+export async function pausesDuring(desk: CliHost, uuid: string, line: string): Promise<readonly number[]> {
   const events = await desk.must(
-    `set -e; stdbuf -oL virsh qemu-monitor-event --domain ${uuid} --loop & trap "kill $!" EXIT
-    sleep 2; for n in $(seq ${ROUNDS}); do virtx snapshot create ${uuid} a; virtx snapshot delete ${uuid} a --yes; done >&2; sleep 1`,
+    `set -e; stdbuf -oL virsh qemu-monitor-event --domain ${uuid} --loop > events & trap "kill $!" EXIT
+    sleep 2; { ${line}; } >&2; sleep 1; cat events`,
   );
-  const pauses = Array.from(
+  return Array.from(
     events.matchAll(/STOP at ([\d.]+)[^]*?RESUME at ([\d.]+)/g),
     ([, from, to]) => 1_000 * (Number(to) - Number(from)),
   );
-  if (pauses.length !== ROUNDS) throw new Error(`expected ${ROUNDS} pauses in: ${events}`);
+}
+
+/** The median pause of a running guest at the switch, when its only snapshot is deleted. */
+export async function snapshotPauseMs(desk: CliHost, uuid: string): Promise<number> {
+  const pauses: number[] = [];
+  for (let round = 0; round < ROUNDS; round++) {
+    const line = `virtx snapshot create ${uuid} a; virtx snapshot delete ${uuid} a --yes`;
+    const pause = (await pausesDuring(desk, uuid, line)).at(-1);
+    if (pause === undefined) throw new Error("the guest was not paused");
+    pauses.push(pause);
+  }
   return percentile(pauses, 0.5);
 }
