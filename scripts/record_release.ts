@@ -10,9 +10,10 @@
 import { DaemonProcess, daemonStorage } from "../tests/support/daemon_process.ts";
 import { recordCommandLines } from "../tests/support/releases/command_lines.ts";
 import { FIRST_RELEASE, isSince, RECORDINGS } from "../tests/support/releases/recordings.ts";
-import { recordDay, recordSession, recordSites } from "../tests/support/releases/session.ts";
+import { recordDay, recordSession, recordSites, recordTeams } from "../tests/support/releases/session.ts";
 import { recordSettings } from "../tests/support/releases/settings.ts";
 import { recordState } from "../tests/support/releases/stored_state.ts";
+import { TEAM_RELEASE } from "../tests/support/releases/team_lines.ts";
 import { buildIn, checkOut } from "./checkout.ts";
 import { exists } from "./files.ts";
 import { ROOT } from "./paths.ts";
@@ -55,6 +56,7 @@ async function record(version: string, commit: string, built: string | undefined
     await write("day.json", () => recordDay(version, executable));
   }
   if (isSince(version, "0.4.0")) await write("sites.json", () => recordSites(version, executable));
+  if (version === TEAM_RELEASE) await write("teams.json", () => recordTeams(executable));
   await write("session.json", () => recordSession(version, executable));
 }
 

@@ -192,6 +192,14 @@ function testDay(release: string, day: readonly Exchange[], compat: string): voi
   });
 }
 
+for (const [release, session] of recordings<readonly Exchange[]>("teams.json")) {
+  Deno.test(`a private token and the batches of ${release} get their results and audit entries`, async () => {
+    await using lab = await TestLab.up({ hosts: 1, certified: true });
+    await using cluster = await LabCluster.start(lab);
+    assert.deepEqual(await replay(await CliHost.set(cluster), session), []);
+  });
+}
+
 for (const [release, state] of recordings<StoredState>("state.json")) {
   Deno.test(`what ${release} has stored opens whole`, async (t) => {
     await using held = new AsyncDisposableStack();

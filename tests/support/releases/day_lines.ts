@@ -62,7 +62,7 @@ export const SUCCEEDING_TODAY: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Signs in with a new token, and leaves the shell with its profile. */
-function signIn(name: string, flags: string): string {
+export function signIn(name: string, flags: string): string {
   return `virtx token create ${name} ${flags} > ${name}.token 2> told; export VIRTX_CONFIG=$PWD/${name}/config.toml; ` +
     `virtx login virt1 $(grep -om1 -e '--fingerprint [^ ]*' told) < ${name}.token`;
 }

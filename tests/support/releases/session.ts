@@ -22,6 +22,7 @@ import {
   THIRD_LINES,
 } from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
+import { TEAM_LINES } from "./team_lines.ts";
 
 /** A shell line, with the exit code and the shape of the output that a release gave. */
 export interface Exchange {
@@ -90,6 +91,13 @@ export async function recordDay(release: string, executable: string): Promise<Ex
     ...isSince(release, "0.5.0") ? FIFTH_DAY_LINES : [],
   ];
   return await record(await CliHost.set(cluster), lines, [], 0);
+}
+
+/** Runs the lines of team_lines.ts with the executable of a release, on a new lab. */
+export async function recordTeams(executable: string): Promise<Exchange[]> {
+  await using lab = await TestLab.up({ hosts: 1, certified: true });
+  await using cluster = await LabCluster.start(lab, { executable });
+  return await record(await CliHost.set(cluster), TEAM_LINES, [], 0);
 }
 
 /** The recording that the one of a release should cover. That of the first release is always replayed. */

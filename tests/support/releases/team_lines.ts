@@ -1,0 +1,65 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/**
+ * A script written from the manual of 0.4.0, on one host. Where a value matters, grep turns it into an exit
+ * code. It is recorded from that release alone, because 0.5.0 gave some of its calls wrong results.
+ */
+import { signIn } from "./day_lines.ts";
+
+/** The release that these lines are recorded from. */
+export const TEAM_RELEASE = "0.4.0";
+
+const SMALL = "--memory 64MiB --cpu-model maximum --disk size=1MiB";
+const BLUE = "VIRTX_CONFIG=$PWD/blue/config.toml virtx";
+const GREEN = "VIRTX_CONFIG=$PWD/green/config.toml virtx";
+const REST = "curl -s --unix-socket /run/virtxd/virtxd.sock -o /dev/null -w '%{http_code}'";
+const LEFT = "localhost/vms/$(virtx vm get left -o template={uuid})";
+const STATUSES = `virtx audit --vm idle --operation VmPause -o json | grep -o '"status": [0-9]\\+' | xargs`;
+
+/** What scoped tokens read, commands for several VMs and their audit entries, repeated flags, and REST. */
+export const TEAM_LINES: readonly string[] = `
+virtx network create lan --user blue -o json
+virtx firewall create ssh --in tcp:22@10.0.0.0/8 -o json
+virtx firewall create web --in tcp:80,443 --in icmp --tag role=web -o json
+virtx vm create --name left ${SMALL} -q && virtx vm create --name right ${SMALL} -q
+${signIn("blue", "--role operator --tag team=blue --max-vms 5 --max-disk 1GiB --private")}
+${BLUE} whoami -o json
+${BLUE} network list -o name | grep -x lan
+${BLUE} network get lan -o json
+${BLUE} vm create --name blue1 ${SMALL} --net lan,firewall=ssh --tag role=web -o json
+${BLUE} firewall list -o name | xargs | grep -x 'ssh web'
+${BLUE} firewall list -o json | grep 10.0.0.0/8
+${BLUE} firewall get ssh -o json
+${BLUE} firewall get ssh | grep tcp:22@10.0.0.0/8
+${BLUE} firewall get web -o json | grep '"443"'
+${BLUE} quota -o json
+${BLUE} vm get left
+${BLUE} vm clone blue1 blue2 -o json
+${BLUE} vm update blue2 --net bridge=br0 -o json
+${BLUE} storage list -o json
+virtx token update blue --max-vms 6 -o json
+${signIn("green", "--role operator --tag team=green")}
+${GREEN} vm create --name green1 ${SMALL} --net bridge=br0,vlan=20 -o json
+${GREEN} network list -o name | grep -x lan
+${GREEN} firewall get web -o json
+${GREEN} vm stop left --force
+${GREEN} network create own
+virtx vm start left nowhere -o json
+virtx vm start left right -o json
+virtx vm pause left right -o json
+virtx vm resume left right -o json
+virtx vm create --name idle ${SMALL} -q && virtx vm pause idle right -o json
+virtx vm stop left right --force -o json
+${STATUSES} | grep -x 'status: 422'
+virtx vm update left --memory 96MiB --memory 128MiB -q && virtx vm export left | grep 128MiB
+truncate -s 1M /vms/ds/one.iso /vms/ds/two.iso && virtx preset set disc ${SMALL} --cdrom /vms/ds/one.iso -o json
+virtx vm create --name disc --preset disc --cdrom /vms/ds/two.iso -q
+virtx vm export disc | grep -o '[a-z]*[.]iso' | xargs | grep -x two.iso
+virtx vm create --name pair ${SMALL} --disk /vms/ds/one.iso,device=cdrom --disk /vms/ds/two.iso,device=cdrom -q
+virtx vm update pair --cdrom none -q && virtx vm export pair | grep -o '[a-z]*[.]iso' | xargs | grep -x two.iso
+${REST} --json null ${LEFT}/runstate/boot | grep 204
+${REST} --json null ${LEFT}/runstate/boot | grep 422
+${REST} -X DELETE --json '{"deletestorage":true}' ${LEFT} | grep 422
+${REST} -X DELETE --json '{"force":2}' ${LEFT}/runstate/boot | grep 20
+virtx vm delete right idle --storage --yes -o json
+virtx trash restore idle -o json
+`.trim().split("\n");
