@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { readJsonStore } from "../uefi/json_store.ts";
 import { dirname } from "node:path/posix";
 import { unescape } from "node:querystring";
 import { DiskDevice } from "../../model/enums.ts";
@@ -212,8 +213,10 @@ export class ImportSource implements AsyncDisposable {
     return await onStorage(`"${EXPORTED_VARIABLES}"`, async () => {
       const [{ name, size, read }] = await this.#member(EXPORTED_VARIABLES);
       if (size > VARIABLES_MAX_BYTES) refuse("it is too large for UEFI variables");
-      const copy = await this.#scratch(name, await read(0, size));
-      await probeImage(copy, { isDisk: true }); // in qcow2, they could name a file of the host
+      const content = await read(0, size);
+      const copy = await this.#scratch(name, content);
+      // In qcow2, they could name a file of the host. A varstore is JSON, which no disk may be.
+      if (readJsonStore(content) === undefined) await probeImage(copy, { isDisk: true });
       return copy.file;
     });
   }
