@@ -10,6 +10,7 @@ import { readDeletionProtection, writeDeletionProtection } from "./deletion_prot
 import type { XmlNode } from "./xml/document.ts";
 import { refusal } from "./editing.ts";
 import { attribute, child, children, descend, element, type XmlElement } from "./xml/element.ts";
+import { readFsFreeze, writeFsFreeze } from "./fs_freeze.ts";
 import { readChosenMachine } from "./machine.ts";
 import { readMappings, writeMappings } from "./mappings.ts";
 import { memoryMiB } from "./memory_size.ts";
@@ -32,6 +33,7 @@ export function readHardware(domain: XmlElement): Hardware {
       cloud_init_secret: readCloudInitSecret(domain),
       user_data: readUserData(domain)?.id,
       deletion_protection: readDeletionProtection(domain),
+      fs_freeze: readFsFreeze(domain),
     }),
   };
 }
@@ -52,6 +54,7 @@ export function writeHardware(domain: XmlNode, devices: XmlNode, def: Vmdef): vo
   // Only planUserData can add it, since `def` has just the placeholder.
   if (before.user_data && !def.user_data) writeUserData(domain, undefined);
   writeDeletionProtection(domain, def.deletion_protection ?? false);
+  writeFsFreeze(domain, def.fs_freeze ?? true);
 }
 
 function hasGiantPages(domain: XmlElement): boolean {

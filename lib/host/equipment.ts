@@ -10,6 +10,7 @@ import {
   COPIES_NEED,
   EXTRA_IPS_NEED,
   needText,
+  NO_FREEZE_NEED,
   parseNeed,
   PROTECTION_NEED,
   REPLICATION_NEED,
@@ -157,6 +158,7 @@ export class Equipment {
             WHOLE_COPIES_NEED,
             TPM_NEED,
             PROTECTION_NEED,
+            NO_FREEZE_NEED,
             REPLICATION_NEED,
             EXTRA_IPS_NEED,
           ].includes(

@@ -2,6 +2,7 @@
 import type { GuestInterface } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
 import type { AgentReport, AgentTask } from "../model/guest.ts";
+import type { Clock } from "../std/clock.ts";
 import {
   AddressSource,
   AGENT_WAITS_FOREVER,
@@ -25,6 +26,11 @@ const CALL_MS = 30_000;
 /** An agent that takes this long for a query is slow, so one that misses a probe is. */
 const SLOW_MS = 900;
 const PROBE_S = 1;
+/** A guest's clock that is behind by less than this stays as it is. */
+export const CLOCK_TOLERANCE_MS = 1_000;
+
+/** How an agent reacts to a harmless question. A frozen guest's agent refuses it. */
+export type AgentReaction = "answered" | "refused" | "silent";
 
 // struct _virDomainInterface { char *name, *hwaddr; unsigned int naddrs; virDomainIPAddressPtr addrs; }
 const MAC_OFFSET = 8, COUNT_OFFSET = 16, ADDRESSES_OFFSET = 24;
@@ -77,7 +83,7 @@ export class GuestAgents {
 
   /** @param what for messages: "set a password in" */
   run(what: string, uuid: string, task: AgentTask): Promise<unknown> {
-    const limitS = task.kind === "trim" || task.kind === "freeze" ? WRITING_S : COMMAND_S;
+    const limitS = task.kind === "trim" ? WRITING_S : COMMAND_S;
     const work = (domain: Domain): Promise<number> =>
       withAgentLimit(domain, limitS, async () => {
         const sent = task.kind === "sshkeys" ? { ...task, keys: await keyLines(domain, task) } : task;
@@ -86,9 +92,60 @@ export class GuestAgents {
     return this.#task(what, uuid, work);
   }
 
-  /** Fails as {@link run} would if the agent does not answer, but changes nothing. */
-  requireAnswer(what: string, uuid: string): Promise<void> {
-    return this.#task(what, uuid, (domain) => probe(domain, COMMAND_S));
+  /** Asks for a sign of life before a task. */
+  ping(uuid: string): Promise<AgentReaction> {
+    return this.#task("ask the agent of", uuid, (domain) => reaction(domain, WRITING_S));
+  }
+
+  /** Like {@link ping}, for an agent that is asked until it reacts. @param limitS how long it may take */
+  poll(uuid: string, limitS: number): Promise<AgentReaction> {
+    return this.#task("ask the agent of", uuid, (domain) => reaction(domain, limitS), "agentPolls");
+  }
+
+  /**
+   * virDomainFSFreeze. A call cannot be cancelled, and occupies a thread here and in libvirtd. So this one
+   * soon fails with `no_guest_agent`, while the guest goes on freezing: {@link poll} tells when it is done.
+   */
+  async freeze(uuid: string): Promise<void> {
+    await this.#task(
+      "freeze",
+      uuid,
+      (domain) =>
+        withAgentLimit(
+          domain,
+          COMMAND_S,
+          () => domain.call((libvirt, d) => libvirt.virDomainFSFreeze(d, null, 0, 0)),
+        ),
+    );
+  }
+
+  /** virDomainFSThaw. Returns how many file systems were frozen. */
+  thaw(uuid: string): Promise<number> {
+    return this.#task(
+      "thaw",
+      uuid,
+      (domain) =>
+        withAgentLimit(
+          domain,
+          WRITING_S,
+          () => domain.call((libvirt, d) => libvirt.virDomainFSThaw(d, null, 0, 0)),
+        ),
+    );
+  }
+
+  /** Sets a guest's clock if it is behind. Returns by how many milliseconds it was, or 0 if it stays. */
+  advanceClock(uuid: string, clock: Clock): Promise<number> {
+    const advance = async (domain: Domain): Promise<number> => {
+      const askedAt = clock();
+      const lagMs = askedAt - await guestTime(domain);
+      // The new time is as old as the way to the agent is long. With a smaller lag, it would be a step back.
+      if (lagMs < Math.max(CLOCK_TOLERANCE_MS, 2 * (clock() - askedAt))) return 0;
+      await domain.call((libvirt, d) => send(libvirt, d, { kind: "time", now: clock() }));
+      return lagMs;
+    };
+    const work = (domain: Domain): Promise<number> =>
+      withAgentLimit(domain, COMMAND_S, () => advance(domain));
+    return this.#task("set the clock of", uuid, work, "agentPolls");
   }
 
   /** virDomainInterfaceAddresses: what the host knows without asking the guest. */
@@ -98,10 +155,15 @@ export class GuestAgents {
     return this.#scheduler.use("agents", what, (connection) => withDomain(connection, uuid, find));
   }
 
-  #task<T>(what: string, uuid: string, work: (domain: Domain) => Promise<T>): Promise<T> {
+  #task<T>(
+    what: string,
+    uuid: string,
+    work: (domain: Domain) => Promise<T>,
+    lane: "agents" | "agentPolls" = "agents",
+  ): Promise<T> {
     const whole = `${what} ${this.#nameOf(uuid)}`;
     const call = (): Promise<T> =>
-      this.#scheduler.use("agents", whole, (c) => withDomain(c, uuid, work), { timeoutMs: CALL_MS });
+      this.#scheduler.use(lane, whole, (c) => withDomain(c, uuid, work), { timeoutMs: CALL_MS });
     return withTurnLimit(whole, (signal) => this.#turns.task(uuid, call, signal));
   }
 
@@ -160,6 +222,32 @@ async function probe(domain: Domain, limitS: number): Promise<void> {
   });
 }
 
+/** libvirt itself refuses to ask the agent of a guest that does not run. That is an error, not a reaction. */
+async function reaction(domain: Domain, limitS: number): Promise<AgentReaction> {
+  try {
+    await guestInfo(domain, GuestInfoType.hostname, limitS);
+    return "answered";
+  } catch (error) {
+    if (error instanceof VirtxError && error.code === "no_guest_agent") return "silent";
+    if (isAgentRefusal(error)) return "refused";
+    throw error;
+  }
+}
+
+/** Whether an agent has answered a call with an error. */
+export function isAgentRefusal(error: unknown): boolean {
+  return error instanceof VirtxError && error.kind === "refused" && error.code !== "no_guest_agent" &&
+    error.libvirt?.code !== ErrorCode.operationInvalid;
+}
+
+/** virDomainGetTime, in UTC milliseconds. */
+async function guestTime(domain: Domain): Promise<number> {
+  const seconds = new BigInt64Array(1);
+  const nanoseconds = new Uint32Array(1);
+  await domain.call((libvirt, d) => libvirt.virDomainGetTime(d, seconds, nanoseconds, 0));
+  return Number(seconds[0]) * 1_000 + Math.floor((nanoseconds[0] ?? 0) / 1e6);
+}
+
 function guestInfo(domain: Domain, types: number, limitS: number): Promise<AgentReport> {
   return withAgentLimit(domain, limitS, async () => {
     const array = new OutPointer();
@@ -197,10 +285,6 @@ function send(libvirt: Libvirt, domain: Deno.PointerObject, task: AgentTask): Pr
         flag,
       );
     }
-    case "freeze":
-      return libvirt.virDomainFSFreeze(domain, null, 0, 0);
-    case "thaw":
-      return libvirt.virDomainFSThaw(domain, null, 0, 0);
     case "trim":
       return libvirt.virDomainFSTrim(domain, null, 0n, 0);
     case "shutdown":

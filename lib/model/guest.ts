@@ -42,8 +42,8 @@ export type AgentTask =
     readonly keys: readonly string[];
     readonly remove: boolean;
   }
-  /** Discards the free blocks of its file systems, freezes or thaws them, or shuts it down. */
-  | { readonly kind: "trim" | "freeze" | "thaw" | "shutdown" }
+  /** Discards the free blocks of its file systems, or shuts it down. */
+  | { readonly kind: "trim" | "shutdown" }
   /** Sets its clock, in UTC milliseconds. */
   | { readonly kind: "time"; readonly now: number };
 

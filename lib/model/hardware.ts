@@ -53,6 +53,8 @@ export interface Hardware {
   readonly user_data?: string | undefined;
   /** The VM and the data on its disks cannot be destroyed, see vm/changes/deletion_protection.ts. */
   readonly deletion_protection?: boolean | undefined;
+  /** False keeps its agent from freezing its file systems for snapshots, backups and other copies. */
+  readonly fs_freeze?: boolean | undefined;
 }
 
 /** The values that remove the settings. */
@@ -73,6 +75,7 @@ export const NEUTRAL_HARDWARE = {
   cloud_init_secret: "",
   user_data: "",
   deletion_protection: false,
+  fs_freeze: true,
 } as const satisfies Required<Hardware>;
 
 export const HARDWARE_FIELDS = Object.keys(NEUTRAL_HARDWARE) as readonly (keyof Hardware)[];

@@ -54,6 +54,10 @@ export const PROBLEM_CODES = {
   forward_conflict: ["warning", "Move the host's service or the port forward to another port or address"],
   gossip_failing: ["critical", "Check the host's Serf agent"],
   gossip_key_stale: ["warning", "Start or remove the hosts that are down, then run virtx cluster rekey"],
+  guest_frozen: [
+    "critical",
+    "virtxd thaws it as soon as its agent answers. If that never happens, restart the guest",
+  ],
   ha_blocked: ["critical", "See virtx ha status for what the restart is waiting for"],
   ha_frozen: ["warning", "Run virtx ha thaw"],
   ha_not_restored: ["info", "Run virtx ha enable, or accept it with virtx ha disable"],

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
+import type { Logger } from "../diagnostics/log.ts";
 import type { DomainSummary } from "../domain_xml/mod.ts";
 import { readMark } from "../domain_xml/marks.ts";
 import { mayBeUnfinished } from "../domain_xml/copies/snapshots.ts";
@@ -9,7 +10,7 @@ import { errorMessage, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import type { KeyedMutex } from "../std/mutex.ts";
 import type { VmWork } from "./changes/work.ts";
-import { type FreezeOptions, requireThawable, thaw } from "./guest/freezes.ts";
+import type { Thaws } from "./guest/thaws.ts";
 import type { VmHooks } from "./interfaces/hooks.ts";
 import type { BackupRuns } from "./local/backup_runs.ts";
 import type { LocalVms } from "./local/local_vms.ts";
@@ -17,7 +18,7 @@ import type { Snapshots } from "./snapshots/snapshots.ts";
 import type { Streams } from "./streams/streams.ts";
 import { hasStreamMark } from "../domain_xml/copies/streams.ts";
 
-interface DiskRecoveryOptions extends FreezeOptions {
+interface DiskRecoveryOptions {
   readonly monitor: Pick<HostMonitor, "domain" | "domains">;
   readonly vms: Pick<LocalVms, "refresh">;
   readonly work: VmWork;
@@ -26,6 +27,8 @@ interface DiskRecoveryOptions extends FreezeOptions {
   readonly snapshots: () => Promise<Snapshots>;
   readonly hooks: VmHooks;
   readonly streams: Pick<Streams, "resume" | "review">;
+  readonly thaws: Pick<Thaws, "follow">;
+  readonly log: Logger;
   readonly health?: Health | undefined;
 }
 
@@ -54,7 +57,7 @@ export class DiskRecovery {
 
   /** Begins the work that is left on each VM, in the background. */
   resumeAll(): void {
-    const { monitor, locks, runs, work, hooks, streams, health } = this.#o;
+    const { monitor, locks, runs, work, hooks, streams, thaws, health } = this.#o;
     streams.review();
     const open = new Set<string>();
     for (const domain of monitor.domains()) {
@@ -72,21 +75,21 @@ export class DiskRecovery {
       open.add(uuid);
       const isDue = performance.now() - (this.#failed.get(uuid) ?? -Infinity) >= RETRY_MS;
       const isFree = !this.#busy.has(uuid) && !locks.isLocked(uuid) && !runs.has(uuid) && !work.isClosing;
-      if (isDue && isFree) inBackground(work.awaited(this.#finish(domain)));
+      // A frozen guest waits for no other work.
+      const thawing = readMark(xml, "frozen") === undefined ? undefined : thaws.follow(uuid);
+      if (isDue && isFree) inBackground(work.awaited(this.#finish(domain, thawing)));
     }
     for (const vm of this.#failed.keys()) {
       if (!open.has(vm) && this.#failed.delete(vm)) health?.clear(`disks ${vm}`);
     }
   }
 
-  async #finish({ uuid, xml }: LocalDomain): Promise<void> {
-    const { vms, work, hooks, health, log } = this.#o;
+  /** @param thawing resumes the guest if a crash has left it paused, which the other work needs */
+  async #finish({ uuid, xml }: LocalDomain, thawing: Promise<void> | undefined): Promise<void> {
+    const { vms, hooks, health, log } = this.#o;
     this.#busy.add(uuid);
     try {
-      if (readMark(xml, "frozen") !== undefined) {
-        await requireThawable(this.#o, uuid);
-        await work.exclusively(uuid, "thaw", () => thaw(this.#o, uuid));
-      }
+      await thawing;
       for (const cleanup of hooks.diskCleanups) {
         if (cleanup.isNeeded(xml)) await cleanup.run(uuid);
       }

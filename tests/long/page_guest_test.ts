@@ -130,12 +130,10 @@ Deno.test("an operator looks into a guest", async (t) => {
     await metricsWith("all else", (one) => !one.filesystems && one.guestmemory && one.writeiops);
     assert.doesNotMatch(await scrape(), /^virtxd_vm_filesystem/m);
     assert.match(await cli.must("virtx snapshot create web1 hung 2>&1"), /crash-consistent/);
-    await cli.shows("virtx problem list -o json", /Cannot thaw/);
+    // An agent that does not answer gets no freeze, which it could carry out later.
+    assert.doesNotMatch(await cli.must(`virsh dumpxml --inactive ${uuid}`), /virtxd-frozen/);
     await guest.run("kill -CONT $(pidof qemu-ga)");
     await metricsWith("the file systems", (one) => one.filesystems?.length);
-    const isThawed = async () =>
-      !(await cli.must(`virsh dumpxml --inactive ${uuid}`)).includes("virtxd-frozen");
-    await until("the late thaw", async () => await isThawed() || undefined, PATIENCE_MS, 2_000);
   });
 
   await t.step(

@@ -87,6 +87,7 @@ const anySettings = withOneOf(
     free_page_reporting: SWITCH,
     hyperv: SWITCH,
     deletion_protection: SWITCH,
+    fs_freeze: SWITCH,
     serial_ports: [1, 3],
     machine: ["", "q35", "pc-q35-7.2"],
     smbios: [{}, { manufacturer: "m", product: "p", version: "1", serial: "s", sku: "k", family: "f" }, {

@@ -24,4 +24,5 @@ export const TUNED_VMDEF: Vmdef = {
   mappings: ["gpu", "data"],
   cloud_init_secret: "login",
   deletion_protection: true,
+  fs_freeze: false,
 };

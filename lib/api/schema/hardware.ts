@@ -61,4 +61,8 @@ export const HARDWARE = {
     "Refuse to delete the VM, to remove its disks, and to overwrite them by a restore or a revert. " +
       `Turning it off takes an update of its own. ${KEPT}`,
   ).optional(),
+  fs_freeze: flag(
+    "The guest agent freezes the file systems for snapshots, backups and other copies, as by default. " +
+      `Without that, they are crash-consistent. ${KEPT}`,
+  ).optional(),
 };

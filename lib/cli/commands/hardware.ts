@@ -73,6 +73,12 @@ export const MACHINE_FLAGS: readonly Flag[] = [
     choices: ["yes", "no"],
     summary: "Refuse to delete it, and to remove or overwrite its disks",
   },
+  {
+    name: "fs-freeze",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Freeze its file systems for snapshots, backups and clones (default: yes)",
+  },
 ];
 
 const NAME = { name: "name", summary: "The name that VMs refer to", kind: "word" } as const;

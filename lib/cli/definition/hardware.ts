@@ -35,6 +35,7 @@ export const HARDWARE_FLAGS: Readonly<Record<keyof Hardware, string>> = {
   cloud_init_secret: "cloud-init-secret",
   user_data: "user-data",
   deletion_protection: "deletion-protection",
+  fs_freeze: "fs-freeze",
 };
 
 /** The values of those flags, as the user wrote them. */
@@ -73,6 +74,7 @@ export function readHardware(get: (key: keyof Hardware) => Field | undefined): H
     cloud_init_secret: get("cloud_init_secret")?.text(),
     user_data: get("user_data")?.text(),
     deletion_protection: get("deletion_protection")?.flag(),
+    fs_freeze: get("fs_freeze")?.flag(),
   }));
 }
 
@@ -130,6 +132,7 @@ export function hardwareWords(def: Hardware): Readonly<Record<string, string>> {
     "cloud-init secret": others.cloud_init_secret,
     "User-data": shownUserData(def),
     "Deletion protection": others.deletion_protection && "on",
+    "File system freeze": others.fs_freeze === false && "off",
   };
   return Object.fromEntries(
     Object.entries(words).flatMap(([key, text]) => text ? [[key, String(text)]] : []),

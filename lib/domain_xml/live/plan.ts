@@ -34,6 +34,10 @@ export function planEdit(live: string, before: string, after: string): readonly 
     const what = `turn deletion protection ${wanted.def.deletion_protection ? "on" : "off"}`;
     steps.push({ key: "deletion_protection", field: "deletion_protection", what, remedy: [] });
   }
+  if (old.def.fs_freeze !== wanted.def.fs_freeze) {
+    const what = `turn file system freezing ${wanted.def.fs_freeze === false ? "off" : "on"}`;
+    steps.push({ key: "fs_freeze", field: "fs_freeze", what, remedy: [] });
+  }
   const isKeepChanged = allDisks(old.def).some(({ id, keep }) =>
     allDisks(wanted.def).some((disk) => disk.id === id && disk.keep !== keep)
   );

@@ -51,6 +51,12 @@ export const ShutoffReason = {
   fromSnapshot: 7,
 } as const;
 
+/** virDomainEventStartedDetailType */
+export const StartedDetail = { booted: 0 } as const;
+
+/** virDomainEventResumedDetailType */
+export const ResumedDetail = { unpaused: 0 } as const;
+
 /** virDomainEventStoppedDetailType */
 export const StoppedDetail = { shutdown: 0, destroyed: 1, crashed: 2, saved: 4, failed: 5 } as const;
 

@@ -429,6 +429,8 @@ const SYMBOLS = {
     result: "i32",
     nonblocking: true,
   },
+  // int virDomainGetTime(virDomainPtr dom, long long *seconds, unsigned int *nseconds, unsigned int flags);
+  virDomainGetTime: { parameters: ["pointer", "buffer", "buffer", "u32"], result: "i32", nonblocking: true },
   // int virDomainSetTime(virDomainPtr dom, long long seconds, unsigned int nseconds, unsigned int flags);
   virDomainSetTime: { parameters: ["pointer", "i64", "u32", "u32"], result: "i32", nonblocking: true },
 

@@ -29,12 +29,14 @@ const LANES = {
   /** They last long, so they leave a place for changes, and for the calls that control migrations. */
   migrations: { size: 4, spare: 1, tasks: "migrations or memory copies" },
   /**
-   * A guest can keep these three waiting. Queries never take the places of tasks such as a freeze, and agents
+   * A guest can keep these four waiting. Queries never take the places of tasks such as a freeze, and agents
    * that were slow last time never take those of the others.
    */
   agents: { size: 4, spare: 3, tasks: "guest agent calls" },
   agentQueries: { size: 3, spare: 7, tasks: "guest agent calls" },
   slowAgentQueries: { size: 1, spare: 7, tasks: "guest agent calls" },
+  /** Repeated calls, such as those that wait for a slow freeze. No other guest's thaw waits for them. */
+  agentPolls: { size: 3, spare: 5, tasks: "guest agent calls" },
   powerOff: { size: 3, tasks: "forced stops" },
 } as const;
 type LaneName = keyof typeof LANES;
@@ -271,6 +273,7 @@ export class Scheduler implements AsyncDisposable {
       agents: only,
       agentQueries: only,
       slowAgentQueries: only,
+      agentPolls: only,
       powerOff: only,
     };
   }
@@ -291,6 +294,7 @@ export class Scheduler implements AsyncDisposable {
       agents: new Lane({ ...ofAgents, ...LANES.agents }),
       agentQueries: new Lane({ ...ofAgents, ...LANES.agentQueries }),
       slowAgentQueries: new Lane({ ...ofAgents, ...LANES.slowAgentQueries }),
+      agentPolls: new Lane({ ...ofAgents, ...LANES.agentPolls }),
       powerOff: new Lane({ // no `unanswered`: that would advise to do the same
         connections: this.#connections,
         ...LANES.powerOff,

@@ -11,6 +11,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "attended_reboot" },
   // It creates and restores VMs with several threads per core.
   { name: "cpu_threads" },
+  // It does not freeze the guests of VMs with `fs_freeze` off.
+  { name: "fs_freeze" },
   // It knows the OS windows11, and recovers a change of firmware.
   { name: "guest_firmware" },
   // It watches other hosts, and reports their faults.

@@ -10,7 +10,7 @@ export const PRESET_FLAGS: readonly string[] = [
   ...["hugepages", "hugepage-size", "numa-placement", "firmware", "secure-boot", "tpm", "os", "video"],
   ...["serial-ports", "image", "disk", "cdrom", "net", "vlan", "on-io-error", "watchdog", "custom"],
   ...["autostart", "user", "package", "dns", "cloud-init-secret", "map", "machine"],
-  ...["free-page-reporting", "hyperv"],
+  ...["free-page-reporting", "hyperv", "fs-freeze"],
 ];
 
 /**

@@ -50,6 +50,9 @@ export const TPM_NEED = "format:TPM state";
 /** An earlier version would delete the VM on request. Only migrations ask for this, so no failover waits. */
 export const PROTECTION_NEED = "format:deletion protection";
 
+/** An earlier version would freeze a guest that has opted out. Only migrations ask for this, too. */
+export const NO_FREEZE_NEED = "format:freeze setting";
+
 /** An earlier version would start a replicated VM without asking whether its replica was promoted. */
 export const REPLICATION_NEED = "format:replication";
 

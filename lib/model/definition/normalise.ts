@@ -139,6 +139,7 @@ export function normaliseHardware(loose: Loose<Hardware>): Hardware {
     cloud_init_secret: loose?.cloud_init_secret,
     user_data: loose?.user_data,
     deletion_protection: loose?.deletion_protection,
+    fs_freeze: loose?.fs_freeze,
   });
 }
 

@@ -27,7 +27,7 @@ export function optionGroups(def: Vmdef): readonly SettingGroup[] {
     { title: "CPU", settings: cpu(def) },
     { title: "Rate limits", settings: rateLimits(def) },
     { title: "Placement", settings: placement(def) },
-    { title: "Protection", settings: [deletionProtection(def)] },
+    { title: "Protection", settings: [deletionProtection(def), fsFreeze(def)] },
     { title: "Memory", settings: memory(def), isAdvanced: true },
     { title: "Machine", settings: machine(def), isAdvanced: true },
     { title: "Failures", settings: failures(def), isAdvanced: true },
@@ -137,6 +137,13 @@ function deletionProtection({ deletion_protection: isOn }: Vmdef): Setting {
   return flagSetting("deletion-protection", "Deletion protection", isOn ? "yes" : "no", {
     control: "switch",
     hint: "Nobody can delete the VM, or remove or overwrite its disks.",
+  });
+}
+
+function fsFreeze({ fs_freeze: isOn = true }: Vmdef): Setting {
+  return flagSetting("fs-freeze", "Freeze file systems for snapshots and backups", isOn ? "yes" : "no", {
+    control: "switch",
+    hint: "Needs the guest agent. Without a freeze, copies are crash-consistent.",
   });
 }
 

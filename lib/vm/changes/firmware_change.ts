@@ -27,6 +27,12 @@ interface GatedSetting {
 }
 
 const GATED_SETTINGS: readonly GatedSetting[] = [
+  {
+    field: "fs_freeze",
+    what: "turning off the file system freeze",
+    capability: "fs_freeze",
+    isIn: (def) => def.fs_freeze === false,
+  },
   { field: "user_data", what: "user-data", capability: "user_data", isIn: (def) => Boolean(def.user_data) },
   {
     field: "disks",

@@ -11,6 +11,8 @@ import { proxmoxNaming } from "./nic_names.ts";
 
 /** Bookkeeping, and devices that every VM of virtxd has. */
 const IMPLIED = /^((meta|digest|parent|lock|agent|tablet|rng0):|serial0:socket$|hotplug:(?!.*(cpu|memory)))/;
+/** The options of `agent` that turn freezing off. Later releases have renamed the first. */
+const FREEZE_OPTIONS = ["freeze-fs-on-backup", "freeze-fs", "guest-fsfreeze"];
 /** The letters of the older `boot: cdn`. */
 const BOOT_LETTERS: Readonly<Record<string, string>> = { c: "disk", d: "cdrom", n: "net" };
 
@@ -97,6 +99,9 @@ export function readProxmox(text: string, devices?: readonly string[]): ForeignV
     dropped.push(`machine type ${machine}; it gets q35, which Secure Boot needs here`);
     machine = "q35";
   }
+  const isFreezeOff = FREEZE_OPTIONS.some((name) =>
+    /^(0|no|off|false)$/i.test(options("agent").get(name) ?? "")
+  );
   const def: ForeignVm["def"] = {
     name: get("name"),
     description: comments.map((line) => unescape(line.slice(1))).join("\n"),
@@ -113,6 +118,7 @@ export function readProxmox(text: string, devices?: readonly string[]): ForeignV
     os: get("ostype").startsWith("w") ? "windows" : undefined,
     genid: isUuid(get("vmgenid").toLowerCase()) ? get("vmgenid") : "",
     smbios: strings.length > 0 ? Object.fromEntries(strings) : undefined,
+    ...isFreezeOff && { fs_freeze: false },
   };
   // Only the keys: a value may be a password.
   const isDefault = (key: string) =>

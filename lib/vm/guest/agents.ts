@@ -26,8 +26,6 @@ const VERBS: Readonly<Record<AgentTask["kind"], string>> = {
   time: "set the clock of",
   trim: "trim the file systems of",
   shutdown: "shut down",
-  freeze: "freeze",
-  thaw: "thaw",
 };
 
 /**

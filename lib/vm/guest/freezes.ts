@@ -1,114 +1,209 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect, logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
-import { markChange, readMark } from "../../domain_xml/marks.ts";
 import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
-import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
+import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
+import { markChange, readMark } from "../../domain_xml/marks.ts";
+import { type AgentReaction, type GuestAgents, isAgentRefusal } from "../../libvirt/guest_agents.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
-import type { FaultHook } from "../../std/fault.ts";
+import { reportWait } from "../../std/notices.ts";
+import type { Timers } from "../../std/timers.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { POLL_PAUSE_MS, pollLimitS } from "./agent_polling.ts";
+import { MAY_BE_FROZEN, type PauseOptions, whilePaused } from "./pauses.ts";
+import type { Thaws } from "./thaws.ts";
 
-/** The text of the mark while the guest may be paused, too. */
-const PAUSED = "paused";
+/** A guest first writes all its caches to its disks, which may be busy. */
+const FREEZE_TIMEOUT_MINUTES = 10;
 
-/** Dependencies of {@link whileFrozen}. */
-export interface FreezeOptions {
-  readonly hypervisor: Pick<
-    Hypervisor,
-    "agents" | "definition" | "liveXml" | "setMetadata" | "state" | "suspend" | "resume"
-  >;
+/** Dependencies of {@link Freezes}. Fault point: `guest.frozen`. */
+export interface FreezesOptions extends PauseOptions {
+  readonly hypervisor: PauseOptions["hypervisor"] & Pick<Hypervisor, "liveXml" | "isActive"> & {
+    readonly agents: Pick<GuestAgents, "ping" | "poll" | "freeze" | "thaw">;
+  };
+  readonly thaws: Pick<Thaws, "takeOver">;
+  /** What ends the wait for a guest, beside the cancellation of its operation. */
+  readonly stopSignals: (uuid: string) => readonly AbortSignal[];
+  readonly timers: Timers;
   readonly log: Logger;
-  /** Fault point: `guest.frozen`. */
-  readonly fault?: FaultHook | undefined;
 }
 
-/**
- * Runs a short task while the file systems of a guest are frozen. Without an agent, or if that fails, the
- * task runs all the same. The definition has a mark meanwhile, by which {@link thaw} follows after a crash.
- * Needs the VM's lock.
- * @returns what the disks were like
- */
-export async function whileFrozen(
-  o: FreezeOptions,
-  uuid: string,
-  task: () => Promise<void>,
-  control?: OperationControl,
-): Promise<"frozen" | "crash"> {
-  const { hypervisor, log, fault } = o;
-  if (!hasConnectedAgent(await hypervisor.liveXml(uuid))) return await task().then(() => "crash");
-  await hypervisor.setMetadata(uuid, markChange("frozen", "yes"));
-  let failure: unknown;
-  try {
-    await hypervisor.agents.run("freeze", uuid, { kind: "freeze" }).catch((error) => {
+/** What work that freezes guests depends on. */
+export interface FreezeOptions extends Pick<FreezesOptions, "log" | "fault"> {
+  readonly freezes: Pick<Freezes, "whileFrozen" | "whileStill">;
+}
+
+/** The part of an operation that a freeze uses. */
+export type FreezeControl = Partial<Pick<OperationControl, "signal" | "warn">>;
+
+/** What the disks were like during the task. */
+export type FreezeOutcome = "frozen" | "crash";
+
+/** One freeze of one guest. */
+interface Attempt {
+  readonly uuid: string;
+  readonly signal: AbortSignal;
+  /** By `timers`. */
+  readonly deadline: number;
+  /** Whether the guest may be frozen, or may still freeze. Its definition then has a mark. */
+  needsThaw: boolean;
+  /** Whether the agent has a request that it has not answered. A thaw would only queue behind that. */
+  isAgentBusy: boolean;
+  /** Whether the agent's answer to the freeze came too late for libvirt. */
+  isLate: boolean;
+}
+
+/** Freezes the file systems of guests for the instant of a copy. */
+export class Freezes {
+  readonly #o: FreezesOptions;
+
+  constructor(options: FreezesOptions) {
+    this.#o = options;
+  }
+
+  /**
+   * Runs a short task while the file systems of a guest are frozen. If the VM has opted out, has no agent, or
+   * does not freeze in time, the task runs all the same. {@link Thaws} ends a freeze that this cannot end.
+   * Needs the VM's lock.
+   * @throws VirtxError cancelled or shutting_down, before the task; the errors of the task
+   */
+  async whileFrozen(
+    uuid: string,
+    task: () => Promise<void>,
+    control?: FreezeControl,
+  ): Promise<FreezeOutcome> {
+    const { hypervisor, thaws, stopSignals, timers, fault } = this.#o;
+    const hasAgent = hasConnectedAgent(await hypervisor.liveXml(uuid));
+    if (!hasAgent || !allowsFreeze(await hypervisor.definition(uuid))) {
+      await task();
+      return "crash";
+    }
+    using takeover = await thaws.takeOver(uuid);
+    const isStillMarked = readMark(await hypervisor.definition(uuid), "frozen") !== undefined;
+    const attempt: Attempt = {
+      uuid,
+      signal: AbortSignal.any([...stopSignals(uuid), ...control?.signal ? [control.signal] : []]),
+      deadline: timers.now() + FREEZE_TIMEOUT_MINUTES * 60_000,
+      needsThaw: isStillMarked,
+      isAgentBusy: isStillMarked,
+      isLate: false,
+    };
+    let failure: string | undefined;
+    try {
+      failure = await this.#freeze(attempt);
+      await fault?.("guest.frozen");
+      await task();
+    } finally {
+      const lapse = await this.#end(attempt);
+      failure ??= lapse;
+      if (attempt.needsThaw) control?.warn?.("its file systems may be frozen until its agent answers again");
+      else takeover.noteThawed();
+    }
+    if (failure === undefined) return "frozen";
+    control?.warn?.(`the disks are only crash-consistent: ${failure}`);
+    return "crash";
+  }
+
+  /**
+   * Like {@link whileFrozen}, for a task that captures disks in steps. For more than one the guest is
+   * paused as well, so that all show the same instant.
+   */
+  whileStill(
+    uuid: string,
+    steps: number,
+    task: () => Promise<void>,
+    control?: FreezeControl,
+  ): Promise<FreezeOutcome> {
+    return this.whileFrozen(uuid, steps < 2 ? task : () => whilePaused(this.#o, uuid, task), control);
+  }
+
+  /** Returns why the guest is not frozen, or undefined if it is. */
+  async #freeze(attempt: Attempt): Promise<string | undefined> {
+    const { hypervisor } = this.#o;
+    const { agents } = hypervisor;
+    const { uuid, signal } = attempt;
+    const endWait = reportWait(() => "the guest to freeze its file systems");
+    try {
+      if (attempt.needsThaw) {
+        // An earlier freeze is not over. Its instant has passed, and the agent would refuse another one.
+        await this.#reaction(attempt);
+        await agents.thaw(uuid);
+      } else if (await agents.ping(uuid) === "silent") {
+        // Later, a dead agent would look like a slow freeze, and cost each copy the whole timeout.
+        return "its agent does not answer";
+      }
+      signal.throwIfAborted();
+      await hypervisor.setMetadata(uuid, markChange("frozen", MAY_BE_FROZEN));
+      attempt.needsThaw = true;
+      try {
+        await agents.freeze(uuid);
+        return undefined;
+      } catch (error) {
+        if (isDefect(error)) throw error;
+        if (isAgentRefusal(error)) {
+          // It has frozen nothing, or another tool holds a freeze that a thaw would end.
+          await this.#unmark(attempt);
+          throw error;
+        }
+      }
+      attempt.isLate = true;
+      attempt.isAgentBusy = true;
+      return await this.#reaction(attempt) === "refused" ? undefined : "its agent could not freeze it";
+    } catch (error) {
+      signal.throwIfAborted();
       if (isDefect(error)) throw error;
-      failure = error;
-      control?.warn(`the disks are only crash-consistent: ${errorMessage(error)}`);
-    });
-    await fault?.("guest.frozen");
-    await task();
-    return failure === undefined ? "frozen" : "crash";
-  } finally {
-    // An agent that refuses has frozen nothing, or was told to by another tool. A silent one may still obey.
-    const isRefused = failure instanceof VirtxError && failure.kind === "refused";
-    await (isRefused ? unmark(o, uuid) : thaw(o, uuid)).catch((error) => {
+      if (!await hypervisor.isActive(uuid)) {
+        await this.#unmark(attempt);
+        throw new VirtxError("conflict", "it has stopped meanwhile", { cause: error });
+      }
+      return errorMessage(error);
+    } finally {
+      endWait();
+    }
+  }
+
+  /** Waits until the agent has finished its request. @throws VirtxError timeout; the signal's reason */
+  async #reaction(attempt: Attempt): Promise<AgentReaction> {
+    const { hypervisor, timers } = this.#o;
+    const { uuid, signal, deadline } = attempt;
+    for (let polls = 0;; polls++) {
+      signal.throwIfAborted();
+      const reaction = await hypervisor.agents.poll(uuid, pollLimitS(polls)).catch(async (error) => {
+        // The guest may be paused for a while, or libvirt may be restarting.
+        if (isDefect(error) || !await hypervisor.isActive(uuid).catch(() => true)) throw error;
+        return "silent" as const;
+      });
+      if (reaction !== "silent") {
+        attempt.isAgentBusy = false;
+        return reaction;
+      }
+      if (timers.now() >= deadline) {
+        throw new VirtxError("timeout", `the guest did not freeze within ${FREEZE_TIMEOUT_MINUTES} minutes`);
+      }
+      await new Promise<void>((resolve) => timers.after(POLL_PAUSE_MS, resolve));
+    }
+  }
+
+  /** Thaws the guest if its agent can be asked. Returns a reason if the freeze has not held. */
+  async #end(attempt: Attempt): Promise<string | undefined> {
+    const { hypervisor, log } = this.#o;
+    const { uuid } = attempt;
+    if (!attempt.needsThaw || attempt.isAgentBusy) return undefined;
+    try {
+      const thawed = await hypervisor.agents.thaw(uuid);
+      await this.#unmark(attempt);
+      // An agent that is configured to refuse the poll looks frozen, so a late freeze needs this proof.
+      return attempt.isLate && thawed === 0 ? "its agent could not freeze it" : undefined;
+    } catch (error) {
       logFailure(log, "warn", "cannot thaw a guest yet", error, { vm: uuid });
-      control?.warn("its file systems may be frozen until its agent answers again");
-    });
+      // Windows reports here that it has ended the freeze early.
+      return isAgentRefusal(error) ? errorMessage(error) : undefined;
+    }
   }
-}
 
-/**
- * Like {@link whileFrozen}, for a task that captures disks in steps. For more than one the guest is
- * paused as well, so that all show the same instant.
- */
-export function whileStill(
-  o: FreezeOptions,
-  uuid: string,
-  steps: number,
-  task: () => Promise<void>,
-  control?: OperationControl,
-): ReturnType<typeof whileFrozen> {
-  return whileFrozen(o, uuid, steps < 2 ? task : () => whilePaused(o, uuid, task), control);
-}
-
-/** Pauses a running guest for a task, which also makes QEMU flush its images. Needs the VM's lock. */
-export async function whilePaused(o: FreezeOptions, uuid: string, task?: () => Promise<void>): Promise<void> {
-  const { hypervisor, fault } = o;
-  const before = readMark(await hypervisor.definition(uuid), "frozen");
-  await hypervisor.setMetadata(uuid, markChange("frozen", PAUSED));
-  try {
-    await hypervisor.suspend(uuid);
-    await fault?.("guest.paused");
-    await task?.();
-  } finally {
-    await resume(o, uuid);
-    await hypervisor.setMetadata(uuid, markChange("frozen", before));
+  async #unmark(attempt: Attempt): Promise<void> {
+    await this.#o.hypervisor.setMetadata(attempt.uuid, markChange("frozen", undefined));
+    attempt.needsThaw = false;
   }
-}
-
-async function resume({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {
-  const { state, reason } = await hypervisor.state(uuid);
-  if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(uuid);
-}
-
-/** Fails if {@link thaw} would only wait for a hung agent. With the VM's lock, that would delay its stop. */
-export async function requireThawable({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {
-  const { agents } = hypervisor;
-  if (!agents.isSlow(uuid) || readMark(await hypervisor.definition(uuid), "frozen") === PAUSED) return;
-  if (hasConnectedAgent(await hypervisor.liveXml(uuid))) await agents.requireAnswer("thaw", uuid);
-}
-
-/** Thaws a guest that has the mark of {@link whileFrozen}. Needs the VM's lock. */
-export async function thaw(o: FreezeOptions, uuid: string): Promise<void> {
-  const { hypervisor } = o;
-  if (readMark(await hypervisor.definition(uuid), "frozen") === PAUSED) await resume(o, uuid);
-  if (hasConnectedAgent(await hypervisor.liveXml(uuid))) {
-    await hypervisor.agents.run("thaw", uuid, { kind: "thaw" });
-  }
-  await unmark(o, uuid);
-}
-
-function unmark({ hypervisor }: FreezeOptions, uuid: string): Promise<void> {
-  return hypervisor.setMetadata(uuid, markChange("frozen", undefined));
 }

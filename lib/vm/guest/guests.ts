@@ -36,9 +36,8 @@ import type { OperationLog } from "../operations/operation_log.ts";
 import type { RegistrySync } from "../ownership/registry_sync.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import type { VmWork } from "../changes/work.ts";
-import type { Agents } from "./agents.ts";
 import type { DefinitionChecker } from "../changes/definition_check.ts";
-import { setResumedClock } from "./resumed_clock.ts";
+import type { GuestClocks } from "./guest_clocks.ts";
 import type { EndLog } from "./end_log.ts";
 import { prepareFirstStart } from "../changes/firmware_change.ts";
 import { userDataToBoot } from "../changes/user_data.ts";
@@ -66,7 +65,7 @@ export interface GuestsOptions {
   readonly runs: Pick<BackupRuns, "giveWay">;
   /** See Snapshots.continuing. */
   readonly continuing: (domain: DefinedDomain, options: VmBootOptions, how: Start) => Promise<Resumption>;
-  readonly agents: Pick<Agents, "run">;
+  readonly clocks: Pick<GuestClocks, "confirm">;
   readonly checker: Pick<DefinitionChecker, "whyNoStart">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -102,7 +101,7 @@ export class Guests {
     const start = (domain: DefinedDomain) =>
       this.#start({ ...domain, xml: how.xml ?? domain.xml }, options, how);
     await this.#operate("VmBoot", uuid, "start", offOrAhead(how), start, how);
-    if (options.snapshot !== undefined && !how.isDryRun) await setResumedClock(this.#o, uuid, how.control);
+    if (options.snapshot !== undefined && !how.isDryRun) await this.#o.clocks.confirm(uuid, how.control);
   }
 
   async #start(domain: DefinedDomain, options: VmBootOptions, how: Start): Promise<void> {

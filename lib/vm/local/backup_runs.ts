@@ -30,6 +30,12 @@ export class BackupRuns {
     return this.#runs.has(vm);
   }
 
+  /** The signal by which the VM's run has to give way, if it has one. */
+  stopSignals(vm: string): readonly AbortSignal[] {
+    const run = this.#runs.get(vm);
+    return run ? [run.stop.signal] : [];
+  }
+
   /** Call it before any side effect. The dry run of a request that would wait passes. @throws VmBlocked */
   readonly requireNone = (vm: string, what: string): void => {
     this.requireNoneButStreams(vm, what);

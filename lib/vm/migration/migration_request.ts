@@ -11,6 +11,7 @@ import {
 } from "../../domain_xml/mod.ts";
 import { inheritsInvariantTsc, INVARIANT_TSC } from "../../domain_xml/migration_blockers.ts";
 import { hasDeletionProtection } from "../../domain_xml/deletion_protection.ts";
+import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { needsInXml, platformNeedsInXml } from "../../domain_xml/checks/needs.ts";
 import { unknownFileTies } from "../../domain_xml/platform.ts";
 import { readXml } from "../../domain_xml/xml/read.ts";
@@ -26,6 +27,7 @@ import { seedPath } from "../../model/paths.ts";
 import {
   COPIES_NEED,
   isAboutQemu,
+  NO_FREEZE_NEED,
   PROTECTION_NEED,
   SNAPSHOT_COPIES_NEED,
   TPM_NEED,
@@ -121,6 +123,7 @@ export async function describeForTarget(
       : [],
     ...tpm ? [TPM_NEED] : [],
     ...hasDeletionProtection(definition) ? [PROTECTION_NEED] : [],
+    ...allowsFreeze(definition) ? [] : [NO_FREEZE_NEED],
     ...new Set([...copied.length > 0 ? [COPIES_NEED] : [], ...ofGuest, ...needsInXml(definition)]),
   ];
   const described = platformNeedsInXml(xml);

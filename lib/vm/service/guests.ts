@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { systemTimers } from "../../std/timers.ts";
 import { GuestAddresses } from "../guest/addresses.ts";
 import { Agents } from "../guest/agents.ts";
+import { GuestClocks } from "../guest/guest_clocks.ts";
 import { Guests } from "../guest/guests.ts";
 import { Rescans } from "../guest/rescans.ts";
 import { TpmMirror } from "../guest/tpm_mirror.ts";
@@ -21,6 +23,7 @@ import type { OwnershipParts } from "./ownership.ts";
 export interface GuestParts {
   readonly interrupted: InterruptedOperations;
   readonly agents: Agents;
+  readonly clocks: GuestClocks;
   readonly guests: Guests;
   readonly rescans: Rescans;
   readonly workflows: Workflows;
@@ -60,6 +63,7 @@ export function createGuestParts(
     registrySync,
   });
   const agents = new Agents({ hooks, hypervisor, vms, log });
+  const clocks = new GuestClocks({ hypervisor, monitor, clock, timers: systemTimers, log });
   const guests = new Guests({
     hypervisor,
     monitor,
@@ -78,7 +82,7 @@ export function createGuestParts(
     runs,
     clock,
     log,
-    agents,
+    clocks,
     checker,
     operationLog,
     registrySync,
@@ -126,5 +130,16 @@ export function createGuestParts(
     isInUse: (vm) => locks.isLocked(vm) || powerOffs.isUnderWay(vm) || migrationUseCases.isLeaving(vm),
   });
   const tpmMirror = new TpmMirror({ monitor, storage, vmRecords, locks, health });
-  return { interrupted, agents, guests, rescans, workflows, addresses, registration, restarts, tpmMirror };
+  return {
+    interrupted,
+    agents,
+    clocks,
+    guests,
+    rescans,
+    workflows,
+    addresses,
+    registration,
+    restarts,
+    tpmMirror,
+  };
 }

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { systemTimers } from "../../std/timers.ts";
 import { Changes } from "../changes/changes.ts";
 import { Settlement } from "../changes/settlement.ts";
 import { SharedDefinitions } from "../changes/shared_definitions.ts";
 import { VmWork } from "../changes/work.ts";
 import { DiskRecovery } from "../disk_recovery.ts";
 import { DiskServices } from "../disk_services.ts";
+import { Freezes } from "../guest/freezes.ts";
+import { Thaws } from "../guest/thaws.ts";
 import { measuredDefinition } from "../vm_details.ts";
 import type { LocalParts } from "./local.ts";
 import type { VmServiceOptions } from "./options.ts";
@@ -17,6 +20,8 @@ export interface JournalingParts {
   readonly changes: Changes;
   readonly settlement: Settlement;
   readonly work: VmWork;
+  readonly freezes: Freezes;
+  readonly thaws: Thaws;
   readonly disks: DiskServices;
   readonly diskRecovery: DiskRecovery;
   readonly streams: Streams;
@@ -70,8 +75,13 @@ export function createJournalingParts(
     turns,
     definitionOf: (vm) => measuredDefinition(vm, options),
   });
+  const timers = systemTimers;
+  const thaws = new Thaws({ hypervisor, work, locks, timers, health, log });
+  const stopSignals = (vm: string): readonly AbortSignal[] => [work.closing, ...runs.stopSignals(vm)];
+  const freezes = new Freezes({ hypervisor, thaws, stopSignals, timers, log, fault });
   const disks = new DiskServices({
     health,
+    freezes,
     platform,
     work,
     shared,
@@ -105,11 +115,10 @@ export function createJournalingParts(
     runs,
     hooks,
     health,
-    hypervisor,
     log,
-    fault,
+    thaws,
     snapshots: disks.snapshots,
     streams,
   });
-  return { shared, changes, settlement, work, disks, diskRecovery, streams };
+  return { shared, changes, settlement, work, freezes, thaws, disks, diskRecovery, streams };
 }

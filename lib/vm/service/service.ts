@@ -9,6 +9,7 @@ import type { VmWork } from "../changes/work.ts";
 import type { DiskRecovery } from "../disk_recovery.ts";
 import type { DiskServices } from "../disk_services.ts";
 import type { DumpPlace } from "../guest/core_dump.ts";
+import type { Freezes } from "../guest/freezes.ts";
 import type { Guests } from "../guest/guests.ts";
 import type { TpmMirror } from "../guest/tpm_mirror.ts";
 import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "../interfaces/use_cases.ts";
@@ -51,6 +52,7 @@ interface VmPrimitives {
   readonly locks: KeyedMutex;
   readonly associations: VmAssociations;
   readonly runs: BackupRuns;
+  readonly freezes: Freezes;
   readonly changes: Pick<Changes, "apply">;
   readonly holders: VmHolders;
   readonly owners: DiskOwners;
@@ -184,6 +186,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       locks,
       associations,
       runs,
+      freezes: journaling.freezes,
       holders,
       owners,
       shared,
@@ -241,7 +244,9 @@ export function createVmService(options: VmServiceOptions): VmService {
         part[Symbol.dispose]();
       }
       await ended;
-      for (const part of [liveDisks, registrySync, arrivalGuard, migrations]) {
+      for (
+        const part of [journaling.thaws, running.clocks, liveDisks, registrySync, arrivalGuard, migrations]
+      ) {
         await part[Symbol.asyncDispose]();
       }
     },

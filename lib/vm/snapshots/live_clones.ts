@@ -22,6 +22,7 @@ import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
 import { checkSnapshot, takeSnapshot } from "./taking.ts";
 import { QUICK, Tidying } from "./tidying.ts";
 import { beginScratchCopy, planScratchCopy, type ScratchCopyOptions } from "./scratch_copy.ts";
+import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
@@ -103,10 +104,10 @@ export class LiveClones implements LiveCloning {
     task: (snapshot: TemporarySnapshot) => Promise<T>,
   ): Promise<T> {
     const { hypervisor, vms, work } = this.o;
-    const { uuid, verb, control } = request;
+    const { uuid, verb } = request;
     await using copy = await this.#locked(uuid, verb, {}, () => beginScratchCopy(this.o, request));
     await onStorage(`Cannot ${vms.what(uuid, verb)}`, async () => await request.onSnapshot?.());
-    if (copy.consistency === "crash") control?.warn(NOT_FROZEN);
+    if (copy.consistency === "crash") await this.#warnOfCrashConsistency(request);
     const copies = await onStorage(
       `Cannot ${vms.what(uuid, verb)}`,
       () => copy.ended(alsoAbortedBy(signal, work.closing)),
@@ -118,6 +119,11 @@ export class LiveClones implements LiveCloning {
     return await task({ sourceOf, check: () => Promise.resolve(undefined), signal });
   }
 
+  /** What the VM's owner has chosen needs no warning. */
+  async #warnOfCrashConsistency({ uuid, control }: Pick<LiveRead, "uuid" | "control">): Promise<void> {
+    if (allowsFreeze(await this.o.hypervisor.definition(uuid))) control?.warn(NOT_FROZEN);
+  }
+
   async #take(
     vm: LayeredVm,
     { sources, verb, purpose, control, onSnapshot }: LiveRead,
@@ -125,11 +131,11 @@ export class LiveClones implements LiveCloning {
     const { contents, disks } = this.o.storage;
     const state = await new Tidying(this.o, vm).prepare(QUICK),
       options = snapshotFor(state, sources, purpose);
-    await takeSnapshot(this.o, vm, state, { ...options, isTemporary: true });
+    await takeSnapshot(this.o, vm, state, { ...options, isTemporary: true }, undefined, control);
     await onSnapshot?.();
     const { tree } = await vm.read(), snapshot = tree.snapshots.find(({ name }) => name === options.name);
     if (snapshot === undefined) throw new VirtxError("conflict", "other tools have changed it meanwhile");
-    if (snapshot.consistency === "crash") control?.warn(NOT_FROZEN);
+    if (snapshot.consistency === "crash") await this.#warnOfCrashConsistency({ uuid: vm.uuid, control });
     const chains = new Map(
       Object.entries(snapshot.layers).map(([disk, id]) => [disk, trees.chainOf(tree, { disk, id })]),
     );

@@ -59,8 +59,13 @@ export function savedDefinition(
     missing.push(disk.path);
     return [];
   });
-  const { deletion_protection: _, ...hardware } = then;
-  const kept = { name: now.name, custom: now.custom, genid: then.genid && (now.genid || "auto") };
+  const { deletion_protection: _, fs_freeze: _earlier, ...hardware } = then;
+  const kept = {
+    name: now.name,
+    custom: now.custom,
+    genid: then.genid && (now.genid || "auto"),
+    ...now.fs_freeze === false && { fs_freeze: false },
+  };
   return { def: withDisks({ ...hardware, ...kept }, disks), missing };
 }
 

@@ -11,7 +11,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { toMiB } from "../../storage/image.ts";
 import type { LiveRead } from "../changes/clones.ts";
 import { abortBackupJob, backupJobCheck, backupJobEnded } from "../guest/backup_job.ts";
-import { type FreezeOptions, whileFrozen } from "../guest/freezes.ts";
+import type { FreezeOptions } from "../guest/freezes.ts";
 
 export type ScratchCopyOptions = FreezeOptions & {
   readonly hypervisor: Hypervisor;
@@ -70,7 +70,7 @@ export async function beginScratchCopy(o: ScratchCopyOptions, request: LiveRead)
       await abortBackupJob(hypervisor, uuid).catch(unlessDefect(log, "cannot end a copy", { vm: uuid }));
     }
   });
-  const consistency = await whileFrozen(o, uuid, async () => {
+  const consistency = await o.freezes.whileFrozen(uuid, async () => {
     await hypervisor.backups.begin(uuid, backupXml(copies), [], []);
     isCopying = true;
   }, control);

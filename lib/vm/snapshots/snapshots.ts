@@ -28,6 +28,7 @@ import type {
   SnapshotLabels,
   SnapshotUseCases,
 } from "../interfaces/disk_use_cases.ts";
+import type { FreezeOptions } from "../guest/freezes.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
@@ -46,7 +47,7 @@ import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { snapshotsWith } from "../../model/storage/retained_disks.ts";
 
 /** Dependencies of {@link Snapshots}. */
-export interface SnapshotsOptions extends LayeredVmOptions {
+export interface SnapshotsOptions extends LayeredVmOptions, Pick<FreezeOptions, "freezes"> {
   readonly platform: Pick<ClusterPlatform, "readsSubclusters">;
   readonly work: VmWork;
   readonly turns: Pick<VmTurns, "isAwaited">;

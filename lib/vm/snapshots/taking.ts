@@ -23,7 +23,7 @@ import { nameBelowRoot } from "../../storage/location.ts";
 import { inBackground } from "../../std/background.ts";
 import { allInOrder } from "../../std/concurrently.ts";
 import type { Clock } from "../../std/clock.ts";
-import { whileFrozen, whileStill } from "../guest/freezes.ts";
+import type { FreezeControl, FreezeOptions } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { readyToOpen } from "../ownership/kept_owners.ts";
 import type { LayeredVm, LayeredVmOptions, LayerState } from "./layered_vm.ts";
@@ -31,7 +31,7 @@ import { takeNative } from "./native.ts";
 import { saveState } from "./saved_state.ts";
 import { unlessDefect } from "../../diagnostics/defect.ts";
 
-type Options = LayeredVmOptions & {
+type Options = LayeredVmOptions & FreezeOptions & {
   readonly clock: Clock;
   readonly platform: Pick<ClusterPlatform, "readsSubclusters">;
 };
@@ -47,6 +47,7 @@ export async function takeSnapshot(
   state: LayerState,
   options: SnapshotOptions & Pick<trees.SnapshotRecord, "isTemporary">,
   control?: OperationControl,
+  freezeControl: FreezeControl | undefined = control,
 ): Promise<void> {
   const { hypervisor, storage: { layers, variables }, clock } = o;
   const { uuid } = vm;
@@ -80,7 +81,7 @@ export async function takeSnapshot(
   if (state.live === undefined) await takeNative(o, volumes, trees.nativeName(snapshot));
   const consistency = state.live === undefined
     ? "off"
-    : await switchGuest(o, uuid, state, snapshot, memory, control);
+    : await switchGuest(o, uuid, state, snapshot, memory, freezeControl);
   if (state.live === undefined && await hypervisor.isActive(uuid)) {
     throw new VirtxError("conflict", "other tools have started it meanwhile; try again");
   }
@@ -131,13 +132,13 @@ async function switchGuest(
   { live = "", used }: LayerState,
   snapshot: trees.SnapshotRecord,
   memory: string | undefined,
-  control?: OperationControl,
+  control?: FreezeControl,
 ): Promise<Consistency> {
-  const { hypervisor, storage, fault } = o;
+  const { hypervisor, storage, freezes, fault } = o;
   const disks = Object.keys(snapshot.layers), { volumes = [] } = snapshot;
   const takeVolumes = () => takeNative(o, volumes, trees.nativeName(snapshot));
   if (volumes.length > 0 && !disks.some((disk) => used.has(disk))) {
-    return await whileStill(o, uuid, volumes.length, takeVolumes, control);
+    return await freezes.whileStill(uuid, volumes.length, takeVolumes, control);
   }
   const xml = await hypervisor.definition(uuid);
   const labelled = await readyToOpen(o, { uuid, xml }, "Cannot continue");
@@ -147,8 +148,8 @@ async function switchGuest(
     await fault?.("snapshot.taken");
   };
   if (memory) return await storage.layers.fill(memory, take).then(() => "memory");
-  if (volumes.length > 0) return await whileStill(o, uuid, 2, () => take().then(takeVolumes), control);
-  return disks.some((disk) => used.has(disk)) ? await whileFrozen(o, uuid, take, control) : "off";
+  if (volumes.length > 0) return await freezes.whileStill(uuid, 2, () => take().then(takeVolumes), control);
+  return disks.some((disk) => used.has(disk)) ? await freezes.whileFrozen(uuid, take, control) : "off";
 }
 
 /** The paths of the disks in the snapshot. @throws VirtxError why it cannot be taken */

@@ -119,6 +119,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
   assert.deepEqual(listed(uuid), [
     "attended_reboot",
     "cpu_threads",
+    "fs_freeze",
     "guest_firmware",
     "host_watch",
     "kept_disks",

@@ -96,8 +96,13 @@ Deno.test("each wrong value is refused by the name of its field", () => {
 Deno.test("a guest gets each setting at its next start, and the features that libvirt adds are no change", () => {
   assert.deepEqual(
     pendingChanges(built(PLAIN), built(FULL)).map(({ field }) => field).sort(),
-    // Deletion protection is nothing that a guest has.
-    ["disks", ...Object.keys(FULL).filter((key) => !(key in PLAIN) && key !== "deletion_protection")].sort(),
+    // Deletion protection and freezing are nothing that a guest has.
+    [
+      "disks",
+      ...Object.keys(FULL).filter((key) =>
+        !(key in PLAIN) && !["deletion_protection", "fs_freeze"].includes(key)
+      ),
+    ].sort(),
   );
   const expanded = built(FULL).replace("<topology", '<feature policy="require" name="hypervisor"/><topology');
   assert.deepEqual(pendingChanges(expanded, built(FULL)), []);

@@ -25,7 +25,7 @@ import type {
 import { diskWithId } from "../../../storage/backups/pairing.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import { abortBackupJob, backupJobCheck, backupJobEnded } from "../../../vm/guest/backup_job.ts";
-import { type FreezeOptions, whileFrozen } from "../../../vm/guest/freezes.ts";
+import type { FreezeOptions, FreezeOutcome } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 import { FOLDED_CHAIN_MAX } from "../../../model/storage/backup.ts";
@@ -69,7 +69,7 @@ export interface GuestBackupPlan extends StagingRules {
   /** MiB/s for all disks together. */
   readonly bandwidthMiB?: number | undefined;
   /** Runs `begin` at the instant that the backup shows. Default: with the file systems frozen. */
-  readonly atInstant?: (begin: () => Promise<void>) => ReturnType<typeof whileFrozen>;
+  readonly atInstant?: (begin: () => Promise<void>) => Promise<FreezeOutcome>;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
@@ -132,7 +132,7 @@ export async function beginGuestBackup(
   const since = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
   const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoints, since);
   const copyEnded = guestCopyWaiter(o, plan, copied, requireReserve, control);
-  const consistency = await (plan.atInstant?.(begin) ?? whileFrozen(o, place.vm, begin, control));
+  const consistency = await (plan.atInstant?.(begin) ?? o.freezes.whileFrozen(place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
     await copyEnded(signal);
     // Compressing takes longer than QEMU's copy, whose last figure would say that all is done.

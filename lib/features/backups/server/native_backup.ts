@@ -5,7 +5,6 @@ import { poolId } from "../../../model/storage/pool.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import { rangesMiB } from "../../../storage/range_copy.ts";
 import { networkVolumes } from "../../../vm/attach/pool_clients.ts";
-import { whileStill } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { BACKUP_SNAPSHOT, takeNative } from "../../../vm/snapshots/native.ts";
 import {
@@ -41,7 +40,7 @@ export async function beginLiveBackup(
   if (volumes.length === 0) return await beginGuestBackup(o, plan, control);
   const paths = plan.paths.filter((path) => !volumes.includes(path));
   const atInstant = (begin?: () => Promise<void>) =>
-    whileStill(o, place.vm, plan.paths.length, async () => {
+    o.freezes.whileStill(place.vm, plan.paths.length, async () => {
       await takeNative(o, volumes, name);
       await begin?.();
     }, control);

@@ -34,6 +34,7 @@ Deno.test("flags set the hardware, leave the rest alone, and remove it", () => {
     mappings: ["gpu", "data"],
     cloud_init_secret: ["login"],
     deletion_protection: ["yes"],
+    fs_freeze: ["no"],
   };
   const disk = [`${PLAIN.osdisk.path},cache=writeback,detect-zeroes=yes,iothread=no`];
   assert.deepEqual(

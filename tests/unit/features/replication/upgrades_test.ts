@@ -24,6 +24,7 @@ const KVM: DomainContext = {
 const PLAIN = buildDomainXml(UUID, SMALL_VMDEF, KVM);
 const NEEDING = {
   user_data: withUserData(PLAIN, { id: "hidden:1", content: "e30=" }),
+  fs_freeze: buildDomainXml(UUID, { ...SMALL_VMDEF, fs_freeze: false }, KVM),
   kept_disks: buildDomainXml(UUID, {
     ...SMALL_VMDEF,
     osdisk: { ...SMALL_VMDEF.osdisk, label: "data", keep: true },

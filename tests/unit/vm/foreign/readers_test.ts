@@ -206,3 +206,9 @@ Deno.test("Proxmox: the chipset and its version are kept, and a network boot is 
     "settings serial0",
   ]);
 });
+
+Deno.test("a Proxmox VM that is not frozen for backups keeps that setting", () => {
+  const settings = ["1,freeze-fs-on-backup=0", "enabled=1,freeze-fs=off", "1,freeze-fs-on-backup=1", "1"]
+    .map((agent) => readProxmox(`scsi0: a\nagent: ${agent}`, ["drive-scsi0"]).def.fs_freeze);
+  assert.deepEqual(settings, [false, false, undefined, undefined]);
+});

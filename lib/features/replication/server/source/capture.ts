@@ -16,7 +16,6 @@ import { isSameData } from "../../../../std/json.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
 import { Qcow2Reader } from "../../../../storage/qcow2_reader.ts";
 import { requireKnownLayers } from "../../../../vm/changes/layered_disks.ts";
-import { whileStill } from "../../../../vm/guest/freezes.ts";
 import { differences, type Piece, piecesOf } from "../../model/pieces.ts";
 import { mapped } from "../../model/settings.ts";
 import type { OpenImage } from "../nbd/images.ts";
@@ -257,15 +256,15 @@ class Capturing {
    * new bitmap, and so is corrected by the next capture.
    */
   async #compareRunning(disks: readonly SourceDisk[]): Promise<Capture> {
-    const { hypervisor, monitor } = this.#site;
-    const { vm, bases } = this.#request;
+    const { hypervisor, monitor, freezes } = this.#site;
+    const { vm, bases, signal } = this.#request;
     const { runstate } = this.#readable;
     if (monitor.ioPauses.has(vm)) throw new VirtxError("conflict", "an I/O error has paused it");
     this.#request.beforeComparison();
     await this.#mark(disks, { isLiveComparison: true });
     const track = (): Promise<void> => hypervisor.backups.track(vm, checkpointsOf(this.#id, disks));
     // A pause makes QEMU flush its tables, so the files show all that was written before the checkpoint.
-    await (runstate === Runstate.running ? whileStill(this.#site, vm, 2, track) : track());
+    await (runstate === Runstate.running ? freezes.whileStill(vm, 2, track, { signal }) : track());
     await endStaging(this.#site, vm);
     const compared = Object.fromEntries(disks.map(({ key }) => [key, this.#transferId]));
     return { changes: await this.#whole(disks), bases: { ...bases, ...compared } };

@@ -7,7 +7,7 @@ import { Runstate } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { given } from "../../../../std/given.ts";
 import { isSameData } from "../../../../std/json.ts";
-import { whilePaused } from "../../../../vm/guest/freezes.ts";
+import { whilePaused } from "../../../../vm/guest/pauses.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { mapped } from "../../model/settings.ts";
 import {
