@@ -9,6 +9,7 @@ import { dueTime, isLate, timeText } from "../../../scheduler/jobs/timing.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { Semaphore } from "../../../std/semaphore.ts";
+import { settlesWithin } from "../../../std/timeout.ts";
 import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { StoredJob } from "../schema/job.ts";
@@ -16,6 +17,8 @@ import { expired, isAtLimit, snapshotsOf } from "./retention.ts";
 
 /** VMs at a time on one host. Merges load the storage. */
 const PARALLEL = 2;
+/** A snapshot that takes longer waits for its guest to freeze, and leaves its slot to the next VM. */
+const SLOW_MS = 20_000;
 /** Leaves room for the time in a snapshot's name. */
 const NAME_PREFIX_MAX = 47;
 
@@ -31,6 +34,8 @@ export interface SnapshotScheduleOptions {
     vm: string,
     work: (control: OperationControl) => Promise<void>,
   ) => Promise<void>;
+  /** Default: {@link SLOW_MS}. */
+  readonly slowMs?: number;
   readonly clock: Clock;
   readonly log: Logger;
   readonly health: Health;
@@ -108,24 +113,34 @@ export class SnapshotSchedule {
 
   /** Returns when to look again, or undefined if the VM is busy and the run still due. */
   async #attempt(plan: PlanState): Promise<number | undefined> {
-    const { clock, whyBusy } = this.#o;
+    const { clock, whyBusy, definitionOf, slowMs = SLOW_MS } = this.#o;
     const due = await this.#refreshDue(plan);
     if (due > clock() && !plan.mustPrune) return Math.min(due, clock() + RETRY_MS);
-    return await this.#vms.run(plan.vm, () =>
-      this.#slots.run(async () => {
-        // The VM or the job may have gone while it waited.
-        if (this.#plans.get(plan.key) !== plan || whyBusy(plan.vm)) return undefined;
-        plan.stage = "running";
-        try {
-          if (due <= clock()) await this.#take(plan);
-          await this.#prune(plan);
-        } catch (error) {
-          if (error instanceof VirtxError && error.code === "vm_busy") return undefined;
-          throw error;
-        }
-        plan.mustPrune = false;
-        return Math.min(await this.#refreshDue(plan), clock() + RETRY_MS);
-      }));
+    return await this.#vms.run(plan.vm, async () => {
+      let slowSnapshot: Promise<void> | undefined;
+      try {
+        const hasRun = await this.#slots.run(async () => {
+          // The VM or the job may have gone while it waited.
+          if (this.#plans.get(plan.key) !== plan || whyBusy(plan.vm)) return false;
+          plan.stage = "running";
+          if (due <= clock()) {
+            if (isAtLimit(await definitionOf(plan.vm))) await this.#prune(plan, clock());
+            const snapshot = this.#take(plan);
+            if (await settlesWithin(slowMs, snapshot)) await snapshot;
+            else slowSnapshot = snapshot;
+          }
+          if (!slowSnapshot) await this.#prune(plan);
+          return true;
+        });
+        if (!hasRun) return undefined;
+        await slowSnapshot?.then(() => this.#slots.run(() => this.#prune(plan)));
+      } catch (error) {
+        if (error instanceof VirtxError && error.code === "vm_busy") return undefined;
+        throw error;
+      }
+      plan.mustPrune = false;
+      return Math.min(await this.#refreshDue(plan), clock() + RETRY_MS);
+    });
   }
 
   async #refreshDue(plan: PlanState): Promise<number> {
@@ -138,9 +153,8 @@ export class SnapshotSchedule {
   }
 
   async #take(plan: PlanState): Promise<void> {
-    const { snapshots, definitionOf, track, clock } = this.#o;
+    const { snapshots, track, clock } = this.#o;
     const { vm, job: { id, name } } = plan;
-    if (isAtLimit(await definitionOf(vm))) await this.#prune(plan, clock());
     const now = clock();
     const time = new Date(now).toISOString().slice(0, 19).replace(/[-:]/g, "").replace("T", "-");
     const options = {

@@ -5,6 +5,7 @@ import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { JOB_DEFAULTS } from "../../../../lib/features/snapshot_jobs/model/job.ts";
 import type { StoredJob } from "../../../../lib/features/snapshot_jobs/schema/job.ts";
 import { JobRunner } from "../../../../lib/features/snapshot_jobs/server/runner.ts";
+import { SnapshotSchedule } from "../../../../lib/features/snapshot_jobs/server/schedule.ts";
 import { SAFE_CHAIN_MAX } from "../../../../lib/model/storage/chain_limit.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
 import { replaced } from "../../../support/cli_in_process.ts";
@@ -141,4 +142,30 @@ Deno.test("snapshot jobs", async (t) => {
     assert.match(problems(), /^snapshot_failed: .*supports at most/);
     assert.match(await names(deep), /^deep@2204 .* deep@2205$/);
   });
+});
+
+Deno.test("guests that freeze slowly do not hold up the snapshots of other VMs", async () => {
+  const frozen = Promise.withResolvers<void>();
+  const taken: string[] = [];
+  const schedule = new SnapshotSchedule({
+    snapshots: {
+      async take(vm) {
+        if (vm === "quick") frozen.resolve();
+        else await frozen.promise;
+        taken.push(vm);
+      },
+      delete: () => Promise.resolve(),
+    },
+    definitionOf: () => Promise.resolve("<domain/>"),
+    whyBusy: () => undefined,
+    track: (_op, _vm, work) => work(new OperationHandle()),
+    slowMs: 1,
+    clock: () => Date.parse("2026-01-01T12:30Z"),
+    log: silentLogger,
+    health: new Health(),
+  });
+  const job = { ...JOB_DEFAULTS, name: "hourly", id: "1", selector: {}, only: [], since: 0, requested: 0 };
+  const hourly = { ...job, schedule: "0 * * * *", keep: { last: 2 } };
+  await schedule.runDue(["slow", "slower", "quick"].map((vm) => ({ vm, job: hourly })));
+  assert.deepEqual(taken, ["quick", "slow", "slower"]);
 });
