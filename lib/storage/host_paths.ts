@@ -24,7 +24,7 @@ import type { DiskIdentity } from "./drivers/driver.ts";
 import type { IscsiDisks } from "./drivers/iscsi/iscsi_disks.ts";
 import type { BlockDevices } from "./drivers/lun/block_devices.ts";
 import { listLuns, lunAt, type LunView } from "./drivers/lun/luns.ts";
-import { backingName, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
+import { backingName, hasRawBase, isVersion2, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { mountFlaws } from "./mount_flaws.ts";
 import { isHung } from "../model/error.ts";
 
@@ -315,6 +315,27 @@ export class HostPaths {
         ? undefined
         : { path: resolve(dirname(path), name), isRaw: hasRawBase(start) };
     });
+  }
+
+  /** The first of these qcow2 files that has version 2. Files that virtxd cannot read are left out. */
+  async firstOfVersion2(paths: readonly string[]): Promise<string | undefined> {
+    const { files } = this.tree;
+    const check = async (path: string): Promise<boolean> => {
+      const file = await files.realPath(this.#at(path));
+      if (file === undefined || !(await files.lstat(file))?.isFile) return false;
+      return isVersion2(await files.readStart(file, QCOW2_START_BYTES));
+    };
+    for (const path of paths) {
+      const isOld = await onStorage(
+        `Cannot read the header of "${path}"`,
+        () =>
+          check(path).catch((error) => {
+            if (errnoCode(error) !== "EACCES") throw error; // only QEMU needs to reach the files of other tools
+          }),
+      );
+      if (isOld) return path;
+    }
+    return undefined;
   }
 
   /** Tells a file from another one that has taken its path. Device numbers would differ between hosts. */

@@ -19,6 +19,7 @@ import type { Pools } from "./pools.ts";
 import { Qcow2Reader } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
 import { PRIVATE_FILE } from "./work_directories.ts";
+import { isVersion2, QCOW2_HEADER_BYTES } from "./formats/qcow2.ts";
 import { readBitmaps, type StoredBitmap } from "./formats/qcow2_bitmaps.ts";
 import type { ExactCopy } from "./drivers/driver.ts";
 
@@ -173,7 +174,9 @@ export class Layers {
     await this.#o.qemuImg.commit(content, signal);
     const [layer = "", parent = ""] = chain;
     const file = await this.#at(parent);
-    const own = parent.endsWith(".qcow2") ? await this.bitmaps(layer) : [];
+    const takesBitmaps = parent.endsWith(".qcow2") &&
+      !isVersion2(await this.read(parent, 0, QCOW2_HEADER_BYTES));
+    const own = takesBitmaps ? await this.bitmaps(layer) : [];
     // Those that the parent has too have recorded the commit.
     const shared = own.length > 0 ? (await this.bitmaps(parent)).map(({ name }) => name) : [];
     for (const { name, isInUse, isEnabled } of own) {

@@ -72,6 +72,15 @@ export function layersOver(xml: string, path: string): readonly string[] {
   return disk === undefined ? [] : layerElements(disk).slice(0, -1).map(fileIn);
 }
 
+/**
+ * The qcow2 files of a disk that get its dirty bitmaps: the top one, and those into which the deletion of a
+ * snapshot merges it.
+ */
+export function bitmapFiles(xml: string, path: string): readonly string[] {
+  const own = declaredChain(xml, path).slice(0, layersOver(xml, path).length + 1);
+  return own.filter(({ file, format }) => file !== "" && format === "qcow2").map(({ file }) => file);
+}
+
 /** A copy that QEMU makes of a guest's disk (libvirt's formatdomain, `<mirror>`). */
 export interface Mirror {
   /** libvirt's name for the disk: vda. */

@@ -95,6 +95,12 @@ export function backingName(start: Uint8Array<ArrayBuffer>): string | undefined 
   return named?.replace(/^file:/, "");
 }
 
+/** Whether an image is a qcow2 file of version 2 (compat=0.10), which cannot store dirty bitmaps. */
+export function isVersion2(start: Uint8Array<ArrayBuffer>): boolean {
+  const view = new DataView(start.buffer, start.byteOffset, start.byteLength);
+  return start.length >= 8 && view.getUint32(0) === MAGIC && view.getUint32(4) === 2;
+}
+
 /** Whether an image keeps its data in another file. */
 export function hasDataFile(start: Uint8Array<ArrayBuffer>): boolean {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);

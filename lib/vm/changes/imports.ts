@@ -2,6 +2,7 @@
 import { basename } from "node:path/posix";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { hostTypeFinding } from "../../domain_xml/checks/trust.ts";
+import { bitmapFiles, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { domainIds, withFreshIds, withUuid } from "../../domain_xml/copies/fresh_ids.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
@@ -15,6 +16,8 @@ import { isHostFile } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { isKeptDisk } from "../../model/definition/kept.ts";
 import { isBelow, VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
+import { version2Advice } from "../../model/storage/qcow2_version.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { isUuid } from "../../model/uuid.ts";
 import {
   allDisks,
@@ -42,6 +45,7 @@ import { quoteIfNeeded } from "../../std/quote.ts";
 export interface ImportsOptions {
   readonly hypervisor: Pick<Hypervisor, "definitionWithSecrets" | "domains" | "snapshots">;
   readonly hooks: Pick<VmHooks, "adoption">;
+  readonly storage: Pick<Storage, "paths">;
   readonly monitor: Pick<HostMonitor, "uuid" | "domains">;
   readonly inventory: Pick<Inventory, "vm" | "host">;
   readonly registry: Pick<Registry, "everywhere">;
@@ -124,6 +128,10 @@ export class Imports {
     const disks = await (await this.#o.hooks.adoption?.())?.preview(uuid);
     const adopted = [...disks?.adopted.keys() ?? []];
     const snapshots = await hypervisor.snapshots.libvirtNames(uuid);
+    const oldFiles = await Array.fromAsync(
+      writtenDisks(xml),
+      (path) => this.#o.storage.paths.firstOfVersion2(bitmapFiles(xml, path)),
+    );
     const warnings = [
       // It has the disks already, so a refusal would protect nothing.
       ...Array.from(base, ([path, clone]) => `do not start it: ${baseOfClone(path, clone)}`),
@@ -133,6 +141,7 @@ export class Imports {
           "after a snapshot, a disk's file lacks the newer data; replace scripts that copy it with virtx vm backup",
         ]
         : [],
+      ...oldFiles.flatMap((file) => file ? `its backups will all be full: ${version2Advice(file)}` : []),
       ...snapshots.length > 0 ? [libvirtSnapshotAdvice(uuid, snapshots)] : [],
     ];
     return {

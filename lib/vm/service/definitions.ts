@@ -50,6 +50,7 @@ export function createDefinitionParts(
   });
   const imports = new Imports({
     hooks,
+    storage,
     hypervisor,
     monitor,
     inventory,

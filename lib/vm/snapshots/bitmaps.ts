@@ -2,7 +2,10 @@
 import { unlessDefect } from "../../diagnostics/defect.ts";
 import { readMerges, withMerges } from "../../domain_xml/copies/merged_bitmaps.ts";
 import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
+import { readMark } from "../../domain_xml/marks.ts";
+import { VirtxError } from "../../model/error.ts";
 import type { MergedBitmaps } from "../../model/storage/bitmap_trust.ts";
+import { version2Advice } from "../../model/storage/qcow2_version.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { isSameData } from "../../std/json.ts";
 import type { LayeredVmOptions } from "./layered_vm.ts";
@@ -15,7 +18,7 @@ export class BitmapMerges {
   /** The bitmaps that the parent had before the merge, by the file of the layer. */
   readonly #older = new Map<string, readonly string[]>();
 
-  constructor(private readonly o: Pick<LayeredVmOptions, "storage" | "log">) {}
+  constructor(private readonly o: Pick<LayeredVmOptions, "hypervisor" | "storage" | "log">) {}
 
   /** Call it before a merge. @param isOpen whether a guest has the layer open */
   async prepare(tree: trees.SnapshotTree, layer: trees.Layer, isOpen: boolean): Promise<void> {
@@ -32,6 +35,25 @@ export class BitmapMerges {
       one: trees.Layer,
     ): readonly string[] => [...trees.childrenOf(tree, one).flatMap(downTo), trees.fileOf(one)];
     for (const path of [...downTo(layer), parent]) await layers.removeBitmaps(path, broken);
+  }
+
+  /**
+   * Call it before a guest merges a layer. libvirt cannot finish a merge of bitmaps into a qcow2 file of
+   * version 2. Releases up to 0.5 have made such bitmaps.
+   * @param target libvirt's name for the disk
+   * @throws VirtxError conflict: a replication needs them
+   */
+  async dropUnmergeable(
+    vm: string,
+    [file = "", parent = ""]: readonly string[],
+    target: string,
+  ): Promise<void> {
+    const { hypervisor, storage: { layers, paths } } = this.o;
+    if (!parent.endsWith(".qcow2") || !await paths.firstOfVersion2([parent])) return;
+    if (readMark(await hypervisor.definition(vm), "replicated") !== undefined) {
+      throw new VirtxError("conflict", `it is replicated, and ${version2Advice(parent)}`);
+    }
+    for (const { name } of await layers.bitmaps(file)) await hypervisor.backups.drop(vm, name, [target]);
   }
 
   /**

@@ -271,7 +271,9 @@ export class Tidying {
       checkCancelled,
       whilePaused: (task) => this.#whilePaused(tree, task),
     });
-    if ((await hypervisor.mirrors.progress(uuid, target)).exists) {
+    const isBegun = (await hypervisor.mirrors.progress(uuid, target)).exists;
+    if (!isBegun) await this.#bitmaps.dropUnmergeable(uuid, [file, parent], target);
+    if (isBegun) {
       // An earlier virtxd has begun it. Its mirror may have missed writes, so that one is begun again.
       const live = await hypervisor.liveXml(uuid);
       if (isTop && mirrorTo(live, parent) && !await hypervisor.mirrorSafety.isProven(uuid, live)) {

@@ -8,7 +8,7 @@ import {
 } from "../../../domain_xml/copies/backups.ts";
 import type { DiskCheckpoint } from "../../../libvirt/backups.ts";
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
-import { layersOver } from "../../../domain_xml/checks/disk_files.ts";
+import { bitmapFiles, layersOver } from "../../../domain_xml/checks/disk_files.ts";
 import { longestChain } from "../../../domain_xml/devices/layers.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
 import { originAfter, whyUntrusted } from "../../../model/storage/bitmap_trust.ts";
@@ -30,6 +30,7 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 import { FOLDED_CHAIN_MAX } from "../../../model/storage/backup.ts";
 import { readMerges } from "../../../domain_xml/copies/merged_bitmaps.ts";
+import { version2Advice } from "../../../model/storage/qcow2_version.ts";
 import { isHostFile } from "../../../model/storage/disk_ref.ts";
 
 /** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
@@ -95,12 +96,14 @@ export async function beginGuestBackup(
   const disks: PlannedBackupDisk[] = [], sources: Source[] = [];
   const checkpoints: DiskCheckpoint[] = [];
   for (const path of paths) {
-    const disk = guestDisks(live).find((one) => one.path === path);
-    if (disk === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
+    const found = guestDisks(live).find((one) => one.path === path);
+    if (found === undefined) throw new VirtxError("conflict", `the guest lacks disk "${path}"`);
+    const oldFile = await o.storage.paths.firstOfVersion2(bitmapFiles(live, path));
+    const disk = oldFile ? { ...found, tracked: undefined } : found;
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
     const before = previous && diskWithId(previous, plan.ids.get(path) ?? "");
     const previousSuffix = before?.bitmapSuffix;
-    const { why = "", base, counts } = await baseOf(
+    const { why = "", base, counts } = oldFile ? { why: version2Advice(oldFile) } : await baseOf(
       o,
       plan,
       disk,

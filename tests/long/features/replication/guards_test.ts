@@ -32,6 +32,9 @@ Deno.test("what replication refuses", async (t) => {
   await step("a raw disk and libvirt's autostart, by name", async () => {
     await a.must(`${CREATE} raw --disk /vms/ds/raw.raw,size=1MiB`);
     await sites.refuses(1, "virtx vm replicate raw --to b", /"\/vms\/ds\/raw.raw" is a raw file.*move-disk/);
+    await a.must("qemu-img create -f qcow2 -o compat=0.10 /vms/ds/old.qcow2 8M");
+    await a.must("virtx vm create old --memory 64MiB --disk path=/vms/ds/old.qcow2");
+    await sites.refuses(1, "virtx vm replicate old --to b", /old.qcow2 is a qcow2 file of version 2.*amend/);
     await a.must("virtx vm move-disk raw /vms/ds/raw.raw /vms/ds/raw.qcow2 && virtx vm replicate raw --to b");
     await a.must("virtx replica delete raw --yes");
     await a.must(`virsh autostart $(${CREATE} auto --disk size=1MiB -q)`);

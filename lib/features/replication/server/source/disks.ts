@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What is replicated of a VM, and what keeps a VM from being replicated. */
-import { layersOver, plainImageProblem, writtenDisks } from "../../../../domain_xml/checks/disk_files.ts";
+import {
+  bitmapFiles,
+  layersOver,
+  plainImageProblem,
+  writtenDisks,
+} from "../../../../domain_xml/checks/disk_files.ts";
 import { guestDisks } from "../../../../domain_xml/copies/backups.ts";
 import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
@@ -10,6 +15,7 @@ import type { DiskCheckpoint } from "../../../../libvirt/backups.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { IMAGES_ROOT } from "../../../../model/paths.ts";
 import { diskRef, hostFileProblem } from "../../../../model/storage/disk_ref.ts";
+import { version2Advice } from "../../../../model/storage/qcow2_version.ts";
 import { allDisks, isWritten, ownsStorage } from "../../../../model/vm.ts";
 import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
 import { DiskKey } from "../../schema/protocol.ts";
@@ -37,8 +43,16 @@ export interface SourceDisk {
 /** The definition, UEFI variables and TPM state. */
 export type SourceState = ReadonlyMap<"xml" | StatePart, Uint8Array<ArrayBuffer>>;
 
-/** The disks that the guest writes to, or would. @throws VirtxError conflict, which names the disk */
-export async function sourceDisks({ hypervisor, storage }: Site, vm: string): Promise<readonly SourceDisk[]> {
+/**
+ * The disks that the guest writes to, or would.
+ * @param isNew whether the replication begins. Then the files below snapshots have to be fit for it, too
+ * @throws VirtxError conflict, which names the disk
+ */
+export async function sourceDisks(
+  { hypervisor, storage }: Site,
+  vm: string,
+  { isNew = false }: { readonly isNew?: boolean } = {},
+): Promise<readonly SourceDisk[]> {
   const isActive = await hypervisor.isActive(vm);
   const xml = await (isActive ? hypervisor.liveXml(vm) : hypervisor.definition(vm));
   const defined = allDisks(parseDomainXml(isActive ? await hypervisor.definition(vm) : xml).def);
@@ -56,6 +70,10 @@ export async function sourceDisks({ hypervisor, storage }: Site, vm: string): Pr
   for (const path of writtenDisks(xml)) {
     const problem = problemOf(xml, path);
     if (problem !== undefined) throw new VirtxError("conflict", `disk "${path}" ${problem}`);
+    const oldFile = await storage.paths.firstOfVersion2(
+      bitmapFiles(xml, path).slice(0, isNew ? undefined : 1),
+    );
+    if (oldFile) throw new VirtxError("conflict", version2Advice(oldFile));
     const target = devices.find((device) => device.path === path)?.target ?? "";
     const chain = [...layersOver(xml, path), path];
     const key = DiskKey.safeParse(defined.find((disk) => disk.path === path)?.id).data ?? target;

@@ -112,7 +112,7 @@ async function firstRecord(
       `${listed(unaware)} could start it without asking the remote; upgrade first`,
     );
   }
-  await sourceDisks(site, vm);
+  await sourceDisks(site, vm, { isNew: true });
   await requireNoAutostart(site, vm);
   await requireUpgradedRemote(remotes, remote, await site.hypervisor.definition(vm));
   const record = {
