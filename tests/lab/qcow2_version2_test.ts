@@ -49,7 +49,7 @@ Deno.test("a VM with a qcow2 file of version 2 is backed up in full, and is told
     await step(
       `the bitmap of an earlier release does not keep a ${isRunning ? "running" : "stopped"} VM from merging`,
       async () => {
-        await virtx(`snapshot create old two --exclude /vms/ds/old/disk1.qcow2`);
+        await virtx("snapshot create old two");
         await cli.must(`virsh checkpoint-create-as ${uuid} virtxd-earlier --diskspec vdb,checkpoint=no`);
         await cli.must(`virsh checkpoint-delete ${uuid} virtxd-earlier --metadata`);
         await cli.must(`virsh destroy --graceful ${uuid}`);
