@@ -26,10 +26,15 @@ Deno.test("a slow freeze is awaited, and thawed whatever becomes of its operatio
     until(
       "an operation that waits for the freeze",
       async () => {
-        const { items } = await cluster.daemon(1).json<
-          { items: { id: string; progress?: { waitsfor?: string } }[] }
-        >("GET", "/operations");
-        return items.find(({ progress }) => /freeze its file systems/.test(progress?.waitsfor ?? ""))?.id;
+        const daemon = cluster.daemon(1);
+        const { items } = await daemon.json<{ items: { id: string }[] }>("GET", "/operations");
+        for (const { id } of items) {
+          const { progress } = await daemon.json<{ progress?: { waitsfor?: string } }>(
+            "GET",
+            `/operations/${id}`,
+          );
+          if (/freeze its file systems/.test(progress?.waitsfor ?? "")) return id;
+        }
       },
       GUEST_MS,
       500,
