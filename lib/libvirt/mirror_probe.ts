@@ -10,6 +10,8 @@ import { VirtxError } from "../model/error.ts";
 import { runTool } from "../posix/run_tool.ts";
 import { parseIfJson } from "../std/json.ts";
 
+/** For about 1 MiB of images. The executable may not write to /tmp. */
+const WORK_ROOT = "/run/virtxd";
 const TIMEOUT_MS = 60_000;
 const DISK_BYTES = 2 ** 30;
 const CLUSTER_BYTES = 64 * 1024;
@@ -44,11 +46,10 @@ interface QmpMessage {
 
 /**
  * Whether this QEMU tracks the writes that arrive during a mirror's first scan.
- * @param scratch a directory for about 1 MiB of temporary files; by default that of the system
  * @throws if the test cannot be run
  */
-export async function probeMirrorStart(executable: string, scratch?: string): Promise<boolean> {
-  const directory = await Deno.makeTempDir({ ...scratch && { dir: scratch }, prefix: "mirror-probe-" });
+export async function probeMirrorStart(executable: string): Promise<boolean> {
+  const directory = await Deno.makeTempDir({ dir: WORK_ROOT, prefix: "mirror-probe-" });
   try {
     for (const image of ["top", "base", "copy"]) {
       await run("qemu-img", ["create", "-q", "-f", "qcow2", `${directory}/${image}`, `${DISK_BYTES}`]);

@@ -6,8 +6,6 @@ import { versionNumber } from "../model/version_number.ts";
 import { Libc } from "../posix/libc.ts";
 import { installedAt, type QemuProcesses, runningQemu, versionAtStart } from "./running_qemu.ts";
 
-const SCRATCH = "/run/virtxd";
-
 /** Finds out which guests run on a QEMU without the defect `qemu_mirror_start`. */
 export class MirrorSafety {
   /** The probe's results, by executable and the time of its installation. */
@@ -40,7 +38,7 @@ export class MirrorSafety {
     return this.#results.getOrInsertComputed(key, async () => {
       try {
         const { probeMirrorStart } = await import("./mirror_probe.ts");
-        const isSafe = await probeMirrorStart(await Deno.realPath(executable), SCRATCH);
+        const isSafe = await probeMirrorStart(await Deno.realPath(executable));
         this.log.info("tested QEMU for lost writes at the start of a mirror", { executable, isSafe });
         return isSafe;
       } catch (error) {

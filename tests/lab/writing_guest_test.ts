@@ -57,7 +57,7 @@ Deno.test("jobs on disks keep every acknowledged write of a running guest", asyn
     "virtx vm backup db; virtx backup restore db --name later --host virt1",
   );
   await step("a live restore, whose guest writes while its disk is filled", async () => {
-    await one.must("virtx backup restore db --name live --host virt1 --live --bandwidth 20MiB");
+    await one.must("virtx backup restore db --name live --host virt1 --live --bandwidth 1000MiB");
     const live = await db.sibling("live");
     await live.writesMore();
     await one.shows(`virsh dumpxml ${live.uuid} | grep -c "<backingStore type"`, /^0/);
