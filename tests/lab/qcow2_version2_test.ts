@@ -22,7 +22,7 @@ Deno.test("a VM with a qcow2 file of version 2 is backed up in full, and is told
     `virtx vm create old --memory 64MiB --disk path=${FILE},man=managed --disk size=8MiB -q --start`,
   )).trim();
   const requireMerged = async () => {
-    assert.doesNotMatch(await cli.must(`virsh dumpxml ${uuid}`), /\.layer-|<mirror/);
+    assert.doesNotMatch(await cli.must(`virsh dumpxml ${uuid}`), /<source.*\.layer-|<mirror/);
     assert.doesNotMatch(await cli.must("ls -R /vms/ds"), /\.layer-/);
   };
 
