@@ -32,7 +32,7 @@ const WITH_OWN_LOOPBACK = ["unshare", "--net", "sh", "-c", 'ip link set lo up &&
  * Tests that need nothing from outside; the others download packages. Those in a browser must not see the
  * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
  */
-const NEED_NO_NETWORK = /^tests\/((unit|lab)\b(?!\/mixed_cluster)|long\/(.*\/)?(page|rbd)_)/;
+const NEED_NO_NETWORK = /^tests\/((unit|lab)\b(?!\/(mixed_cluster|upgrade)_test)|long\/(.*\/)?(page|rbd)_)/;
 
 /** Runs a step as the calling user, or tests as root. Types are checked by a step. */
 export async function runPart(part: Part, options: RunOptions): Promise<PartRun> {
