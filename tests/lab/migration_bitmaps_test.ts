@@ -84,7 +84,7 @@ Deno.test("live migrations keep the bitmaps of backups and replicas whole", asyn
     await requireCycle();
   });
 
-  await step("a linked clone migrates after a backup, also while a local disk is copied", async () => {
+  await t.step("a linked clone migrates after a backup, also while a local disk is copied", async () => {
     const desk = sites.desk(1);
     for (const [n, { path }] of [[1, first], [3, second]] as const) {
       await run("mkfs.ext4", "-q", path);
