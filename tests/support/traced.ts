@@ -46,6 +46,12 @@ export async function countCalls(
   pid: number | undefined,
   work: () => Promise<unknown>,
 ): Promise<(call: "openat" | "statx" | "fsync", below: string) => number> {
+  const lines = await tracedCalls(pid, work);
+  return (call, below) => lines.filter((line) => line.includes(`${call}(`) && line.includes(below)).length;
+}
+
+/** The opens, stats and fsyncs of a running process during some work. */
+export async function tracedCalls(pid: number | undefined, work: () => Promise<unknown>): Promise<string[]> {
   if (pid === undefined) throw new Error("the process has ended");
   await using dir = await TempDir.create();
   const log = dir.at("strace");
@@ -58,8 +64,7 @@ export async function countCalls(
     await until("strace to attach", async () => await isTraced() || undefined, 60_000);
     await work();
   }
-  const lines = (await Deno.readTextFile(log)).split("\n");
-  return (call, below) => lines.filter((line) => line.includes(`${call}(`) && line.includes(below)).length;
+  return (await Deno.readTextFile(log)).split("\n");
 }
 
 /** The CPU seconds that a process, without its children, uses during some work. */

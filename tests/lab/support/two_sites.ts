@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Replica } from "../../../lib/model/api.gen.ts";
+import type { LabHost } from "../../../scripts/lab/host.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { checkScene } from "../../support/cli_documents.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
@@ -36,6 +37,13 @@ export function imagesOf({ uuid }: Pick<KnownVm, "uuid">, { disks }: StoredPoint
   });
 }
 
+interface TwoSitesOptions {
+  readonly sanlock?: boolean;
+  readonly executable?: string;
+  /** Called for one host after the other, before the daemons start. */
+  readonly beforeStart?: (host: LabHost) => Promise<void>;
+}
+
 /** Two paired clusters. Site "a" has the hosts with odd numbers, and "b" those with even ones. */
 export class TwoSites implements AsyncDisposable {
   private constructor(
@@ -47,7 +55,7 @@ export class TwoSites implements AsyncDisposable {
 
   static async up(
     count = 2,
-    { sanlock = false, executable }: { sanlock?: boolean; executable?: string } = {},
+    { sanlock = false, executable, beforeStart }: TwoSitesOptions = {},
   ): Promise<TwoSites> {
     await using held = new AsyncDisposableStack();
     const certifiers = await Promise.all(
@@ -63,6 +71,7 @@ export class TwoSites implements AsyncDisposable {
         prepare: async (host) => await certifiers[(Number(host.name.slice(4)) - 1) % 2]?.(host),
       }),
     );
+    for (const host of lab.lab.hosts) await beforeStart?.(host);
     const hosts = held.use(LabCluster.running(lab));
     await Promise.all(
       hosts.numbers.map((n) => hosts.startDaemon(n, { ...DAEMON, ...executable && { executable } })),

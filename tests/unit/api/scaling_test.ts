@@ -10,50 +10,17 @@ import { addAbsentHosts } from "../../support/absent_hosts.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../../support/bmc.ts";
 import { DRIVER_CASES, fieldAt } from "../../support/cli_documents.ts";
 import { runInProcess } from "../../support/cli_in_process.ts";
+import { proxmoxConf } from "../../support/imports/originals.ts";
 import { Mounted } from "../../support/mounted.ts";
 import { OidcIssuer } from "../../support/oidc_issuer.ts";
 import { run } from "../../support/run.ts";
+import { FEW_AND_MANY, needsLab, scanIn, uncalledRoutes } from "../../support/scaling.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 import { testDomainXml } from "../../support/test_driver.ts";
 import { tracedDuring, tracingOpens } from "../../support/traced.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
 import { securedHost } from "../pki/support/credentials.ts";
-
-/** The routes that cannot be called here, by the reason. */
-const UNCOUNTED = Object.values({
-  "need an iSCSI portal, or change the machine's sessions":
-    "IscsiDiscover IscsiLogin IscsiRescan IscsiLogout",
-  "change the machine's mounts": "DirectoryAdopt DirectoryRelease",
-  "need a second cluster": `RemoteInvite RemoteAdd RemoteUpdate RemoteDelete RemoteConfirmDown RemoteFenceSet
-    RemotePair RemoteGreet VmReplicate VmSwitchover ReplicaSync ReplicaPromote ReplicaTest ReplicaFailback
-    ReplicaVerify ReplicaReportStates ReplicaRunLastCycle ReplicaRunLastCycleHere RemoteVmRelease
-    ReplicaDelete ReplicaAsk ReplicaBegin ReplicaExtents ReplicaDigests ReplicaWrite ReplicaWriteState
-    ReplicaRecord ReplicaCommit ReplicaCheckTakeover ReplicaTakeover ReplicaRelease ReplicaReleaseHere
-    ReplicaDiscard RemoteRequestAsk`,
-  "needs guests that run, and only calls other routes": "ClusterTest",
-  "need a vSphere": "ImportLoginSet ImportLoginDelete",
-  "need another product's VMs, and call other routes": "ImportSurvey ImportRun ImportUndo",
-  "needs Ceph": "StorageAddNetwork",
-  "exists only on hosts that run with --insecure": "HostSecure",
-}).flatMap((routes) => routes.split(/\s+/));
-/** These have a line below, but leave no entry in the audit log. */
-const UNAUDITED = [
-  "PlacementRank",
-  "PlacementPlan",
-  "PlacementRebalancing",
-  "SecretCompare",
-  "SessionEnd",
-  "SessionAuthorize",
-  "OidcDevice",
-  "PoolStep",
-  "NetworkStep",
-  "StackLockRenew",
-  "FenceDeviceTest",
-  "ClusterSurvey",
-  "ClusterStates",
-  "MigrationCheck",
-];
 
 const ARRIVAL = {
   vm: numberedUuid(1),
@@ -121,6 +88,13 @@ const LINES = [
   "ha disable $lost",
   "image add sent $dir/sent.raw",
   "DELETE /uploads/a",
+  "import plan /vms/ds/pve --datastore nfs=/vms/ds/pve --file $dir/plan.yaml",
+  "import run $dir/plan.yaml --yes",
+  "vm kill mail --yes",
+  "vm delete mail --storage --now --yes",
+  "import undo mail --yes",
+  // A vSphere.
+  "DELETE /import-logins?url=$server => not_found",
   "DELETE /trash",
   "storage check /vms",
   "storage add fast",
@@ -219,7 +193,8 @@ Deno.test("routes do not scan the VMs of other hosts", async () => {
   let hosts: readonly string[] = [];
   await using daemon = await SecuredDaemon.start({
     under: tracingOpens(log),
-    prepare: async (root, authority) => void (hosts = await addAbsentHosts(root, [2, 20, 2], authority)),
+    prepare: async (root, authority) =>
+      void (hosts = await addAbsentHosts(root, [...FEW_AND_MANY, 2], authority)),
   });
   const env = { VIRTX_API_SERVER: `unix:${daemon.socket}`, HOME: dir.path };
   const host = String((await daemon.daemon.line("monitoring")).host);
@@ -240,6 +215,12 @@ Deno.test("routes do not scan the VMs of other hosts", async () => {
   await Deno.writeFile(dir.at("sent.raw"), new Uint8Array(1 << 20));
   await Deno.writeTextFile(dir.at("old.xml"), testDomainXml({ uuid: crypto.randomUUID(), name: "old" }));
   await run("qemu-img", "create", "-q", "-f", "qcow2", daemon.root.at("ds/old.qcow2"), "1M");
+  await Deno.mkdir(daemon.root.at("ds/pve/images/100"), { recursive: true });
+  await Deno.copyFile(dir.at("sent.raw"), daemon.root.at("ds/pve/images/100/vm-100-disk-0.raw"));
+  await Deno.writeTextFile(
+    daemon.root.at("ds/pve/100.conf"),
+    proxmoxConf("mail", ["nfs:100/vm-100-disk-0.raw"]).replace(/^net0.*\n/m, ""),
+  );
   await using share = await TempDir.create("/srv");
   await using pool = new AsyncDisposableStack();
   await Deno.mkdir(daemon.root.at("ds/fast"));
@@ -256,6 +237,7 @@ Deno.test("routes do not scan the VMs of other hosts", async () => {
     authority: JSON.stringify(authorities),
     hook: `http://127.0.0.1:${hook.addr.port}`,
     issuer: issuer.url,
+    server: daemon.url,
     bmc: `${bmc.address} --user ${BMC_USER} --fingerprint ${bmc.fingerprint}`,
   };
   const virtx = async (line: string): Promise<Record<string, string>[]> => {
@@ -284,12 +266,8 @@ Deno.test("routes do not scan the VMs of other hosts", async () => {
   const faults: string[] = [];
   const count = async (line: string, work: () => Promise<unknown>): Promise<void> => {
     const calls = await tracedDuring(log, () => work().catch((error) => faults.push(`${line}: ${error}`)));
-    const counted = MAY_STAT.test(line) ? /openat\(.*\.(xml|qcow2)"/ : /\.(xml|qcow2)"/;
-    const [few = 0, many = 0] = hosts.map((host) =>
-      calls.filter((call) => call.includes(host) && counted.test(call)).length
-    );
-    // A background look-up of one VM can straddle two lines. A scan differs by 18 or more.
-    if (many > few + 2) faults.push(`${line}: ${few} and ${many} calls`);
+    const scan = scanIn(calls, hosts, MAY_STAT.test(line));
+    if (scan) faults.push(`${line}: ${scan}`);
   };
   let answered = 0;
   for (const line of LINES) {
@@ -303,9 +281,8 @@ Deno.test("routes do not scan the VMs of other hosts", async () => {
   assert.ok(answered > READING.length / 2, `only ${answered} reading routes have answered`);
   assert.ok((await Deno.readTextFile(log)).includes(`/index/${hosts[1]}"`), "no search was traced");
 
-  const counted = (await virtx("audit --limit 1000")).map(({ operation }) => operation);
-  const changing = Object.values(openapi.paths).flatMap((path) => Object.entries(path))
-    .filter(([method]) => method !== "get").map(([, { operationId }]) => operationId);
-  const lacking = changing.filter((id) => ![...counted, ...UNAUDITED, ...UNCOUNTED].includes(id));
+  using client = Deno.createHttpClient({ proxy: { transport: "unix", path: daemon.socket } });
+  const metrics = await (await fetch("http://localhost/metrics", { client })).text();
+  const lacking = uncalledRoutes(metrics, (id) => !needsLab(id));
   assert.deepEqual([...faults, ...lacking.map((id) => `${id} has no line`)], []);
 });
