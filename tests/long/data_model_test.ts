@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type ActionName, walk } from "../lab/support/data_model/walk.ts";
 import { versionBefore } from "./support/version_before.ts";
-import { walkLength } from "../support/walk_length.ts";
+import { inTurn, walkLength } from "../support/walk_length.ts";
 
 const STEPS = walkLength("VIRTX_TEST_STEPS", 2_000);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
@@ -15,7 +15,12 @@ Deno.test("every disk, variables file and TPM holds what the model expects", asy
   for (let n = 0; n * STEPS_PER_WALK < STEPS; n++) {
     const seed = SEED * 1_000 + n;
     await t.step(`seed ${seed}`, async () => {
-      const { counts, killedClients } = await walk({ seed, steps: STEPS_PER_WALK, killRate: 0.3 });
+      const { counts, killedClients } = await walk({
+        seed,
+        steps: STEPS_PER_WALK,
+        killRate: 0.3,
+        startsUefiOften: (SEED + n) % 4 === 0,
+      });
       assert.deepEqual([...counts].filter(([, count]) => count === 0), []);
       assert.ok(killedClients > 0);
     });
@@ -48,7 +53,7 @@ const FAULTS: readonly { name: string; actions: ActionName[]; failure: RegExp }[
 
 Deno.test("the walk finds the known faults of 0.3.0", async (t) => {
   const executable = await versionBefore(RELEASE_0_3_0);
-  for (const { name, actions, failure } of FAULTS) {
+  for (const { name, actions, failure } of inTurn(FAULTS)) {
     await t.step(name, async () => {
       await assert.rejects(walk({ seed: 1, steps: 100, actions, killRate: 0, executable }), failure);
     });

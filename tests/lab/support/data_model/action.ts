@@ -29,9 +29,13 @@ export function manualVms({ model }: World): readonly ModelVm[] {
   return model.vms.filter(({ declared }) => !declared);
 }
 
-/** Without an operating system, only VMs with BIOS are cheap to start. */
-export function canRun(vm: Pick<ModelVm, "variables">): boolean {
-  return vm.variables === undefined;
+export function hasUefi(vm: Pick<ModelVm, "variables">): boolean {
+  return vm.variables !== undefined;
+}
+
+/** Whether an action may leave the VM running. Each boot of OVMF costs several CPU seconds. */
+export function canRun({ course }: World, vm: Pick<ModelVm, "variables">): boolean {
+  return course.startsUefiOften || !hasUefi(vm);
 }
 
 export async function powerOff(world: World, vm: ModelVm): Promise<void> {

@@ -18,7 +18,7 @@ import type { World } from "./world.ts";
 const MAX_BACKUPS = 2;
 
 export async function restoreAsCopy(world: World, backup: ModelBackup, name: string): Promise<ModelVm> {
-  const isRunning = canRun(backup) && world.chance(0.3);
+  const isRunning = canRun(world, backup) && world.chance(0.3);
   const vm = world.model.find(backup.vm)?.name ?? backup.vm;
   await world.runWorkflow(`backup restore ${vm} ${backup.name} --name ${name}${isRunning ? " --start" : ""}`);
   return await world.adopt(name, stateOf(backup), isRunning);
@@ -46,7 +46,7 @@ export function backupsOfLivingVms({ model }: World): readonly { backup: ModelBa
  * Follows a restore in place or its undo. What the VM loses becomes one trash entry.
  * @param dropped the keys of disks that go without a replacement
  */
-export async function expectSwap(
+async function expectSwap(
   world: World,
   vm: ModelVm,
   incoming: MachineState,
@@ -56,7 +56,7 @@ export async function expectSwap(
   const state = {
     disks: vm.disks.filter((disk) => replacementOf(disk) || dropped.includes(disk.key)),
     variables: incoming.variables && vm.variables,
-    tpm: incoming.tpm && vm.tpm,
+    tpm: incoming.tpm === undefined ? undefined : vm.tpm,
   };
   const retained = state.disks.filter((disk) => isInSnapshot(vm, disk));
   for (const disk of incoming.disks) if (!vm.retained.includes(disk)) disk.file = world.model.nextNumber();
@@ -93,6 +93,15 @@ async function restoreInPlace(
   await world.write(vm);
   const only = position === undefined ? "" : ` --disk ${backup.paths[position]}`;
   await world.runWorkflow(`backup restore ${vm.name} ${backup.name}${only} --yes`);
+  await expectRestore(world, { backup, vm }, position);
+}
+
+/** Follows a restore in place. @param position of the one disk in the backup that was asked for */
+export async function expectRestore(
+  world: World,
+  { backup, vm }: { backup: ModelBackup; vm: ModelVm },
+  position?: number,
+): Promise<void> {
   const saved = stateOf(backup);
   const disks = saved.disks.filter((_, at) => position === undefined || at === position);
   // A disk that stays may need the present variables and TPM.

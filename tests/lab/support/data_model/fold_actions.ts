@@ -22,7 +22,7 @@ async function backUp(world: World, vm: ModelVm, flags: string): Promise<ModelBa
 }
 
 export const FOLD_ACTIONS = {
-  foldBackup: action((world) => manualVms(world).filter(canRun), async (world, vm) => {
+  foldBackup: action((world) => manualVms(world).filter((vm) => canRun(world, vm)), async (world, vm) => {
     if (!vm.isRunning) await world.run(`vm start ${vm.name}`);
     vm.isRunning = true;
     const base = await backUp(world, vm, world.chance(0.5) ? "--compress" : "");

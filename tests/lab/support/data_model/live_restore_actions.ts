@@ -2,7 +2,7 @@
 /** Live restores, with writes and power cuts while the disks are still copied. */
 import { until } from "../../../../scripts/lab/until.ts";
 import { action, canRun, freeNames, powerOff } from "./action.ts";
-import { backupsOfLivingVms, expectSwap } from "./backup_actions.ts";
+import { backupsOfLivingVms, expectRestore } from "./backup_actions.ts";
 import { type ModelVm, stateOf } from "./model.ts";
 import type { World } from "./world.ts";
 
@@ -19,7 +19,8 @@ async function finishCopy(world: World, vm: ModelVm): Promise<void> {
 
 export const LIVE_RESTORE_ACTIONS = {
   restoreLiveAsCopy: action(
-    (world) => freeNames(world).length > 0 ? world.model.backups.filter(canRun) : [],
+    (world) =>
+      freeNames(world).length > 0 ? world.model.backups.filter((backup) => canRun(world, backup)) : [],
     async (world, backup) => {
       const name = world.pick(freeNames(world));
       await world.runWorkflow(`backup restore ${backup.vm} ${backup.name} --name ${name} --live`);
@@ -30,13 +31,14 @@ export const LIVE_RESTORE_ACTIONS = {
   ),
 
   restoreLiveInPlace: action(
-    (world) => backupsOfLivingVms(world).filter(({ backup, vm }) => canRun(vm) && canRun(backup)),
+    (world) =>
+      backupsOfLivingVms(world).filter(({ backup, vm }) => canRun(world, vm) && canRun(world, backup)),
     async (world, { backup, vm }) => {
       await world.write(vm);
       await world.runWorkflow(`backup restore ${vm.name} ${backup.name} --live --restart --yes`);
       vm.isRunning = true;
       await finishCopy(world, vm);
-      await expectSwap(world, vm, { disks: stateOf(backup).disks });
+      await expectRestore(world, { backup, vm });
     },
   ),
 };

@@ -2,43 +2,38 @@
 /** Writes and reads markers with libvirt's and QEMU's tools, so that the product cannot vouch for itself. */
 import type { CliHost } from "../cli_host.ts";
 import { DESK } from "../cli_host.ts";
-import { mark, markOf } from "../variables_mark.ts";
+import { type FirmwareFiles, firmwareFiles, writeFirmwareMarkers } from "../firmware_markers.ts";
 import { describeDisk, type ModelVm } from "./model.ts";
 
 const SECTOR_BYTES = 512;
-const VARIABLES_TEMPLATE = "/usr/share/OVMF/OVMF_VARS_4M.fd";
 
 /** A VM as libvirt has it. */
-export interface Domain {
+export interface Domain extends FirmwareFiles {
   readonly uuid: string;
   readonly name: string;
   readonly isRunning: boolean;
   /** The files that the guest writes to, in its order. */
   readonly disks: readonly { readonly file: string; readonly alias: string }[];
-  readonly variablesFile: string | undefined;
-  readonly tpmFile: string | undefined;
 }
 
 export async function readDomains(desk: CliHost): Promise<readonly Domain[]> {
   const all = await desk.must(`virsh -q "version; $(virsh list --all --uuid | sed -n 's/..*/dumpxml &;/p')"`);
   return (all.match(/^<domain [^]*?^<\/domain>/gm) ?? []).map((xml) => {
     const first = (pattern: RegExp, text = xml) => pattern.exec(text)?.[1];
-    const uuid = first(/<uuid>(.*)</) ?? "";
     return {
-      uuid,
+      uuid: first(/<uuid>(.*)</) ?? "",
       name: first(/<title>(.*)</) ?? "",
       isRunning: /^<domain [^>]*id=/.test(xml),
       disks: (xml.match(/<disk [^]*?<\/disk>/g) ?? []).map((disk) => ({
         file: first(/<source file='([^']+)'/, disk) ?? "",
         alias: first(/<alias name='([^']+)'/, disk) ?? "",
       })),
-      variablesFile: first(/<nvram[^>]*>([^<]+)</),
-      tpmFile: xml.includes("<tpm ") ? `/var/lib/libvirt/swtpm/${uuid}/tpm2/tpm2-00.permall` : undefined,
+      ...firmwareFiles(xml),
     };
   });
 }
 
-/** Writes the model's markers to the variables and the TPM of a VM, and to each disk at this offset. */
+/** Writes the model's markers to each disk at this offset, and to the variables and TPM of a stopped VM. */
 export async function writeMarkers(
   desk: CliHost,
   domain: Domain,
@@ -58,12 +53,8 @@ export async function writeMarkers(
         : `tries=0; until qemu-io -c '${write}' ${file}; do ((++tries < 100)); sleep 0.2; done`,
     ];
   });
-  const { variablesFile, tpmFile } = domain;
-  // These VMs never start, and the product treats both files as opaque.
-  if (variablesFile) lines.push(`test -e ${variablesFile} || cp ${VARIABLES_TEMPLATE} ${variablesFile}`);
-  if (tpmFile) lines.push(`echo ${vm.tpm} > marker`, `install -D -m 600 marker ${tpmFile}`);
   await desk.must(`set -e; ${lines.join("\n")}`);
-  if (variablesFile) await mark(desk.host, variablesFile, `${vm.variables}\n`);
+  if (!domain.isRunning) await writeFirmwareMarkers(desk.host, domain, vm);
 }
 
 /** Describes what the guest would find on each of these disks. */
@@ -86,12 +77,4 @@ export async function readDisks(
     const markers = Object.fromEntries(found.map((match) => match.split(":")));
     return [file, describeDisk({ markers, sizeMiB: Number(bytes) / 2 ** 20 })];
   }));
-}
-
-export async function readVariables(desk: CliHost, { variablesFile }: Domain): Promise<string | undefined> {
-  return variablesFile && (await markOf(desk.host, variablesFile)).split("\n")[0];
-}
-
-export async function readTpm(desk: CliHost, { tpmFile }: Domain): Promise<string | undefined> {
-  return tpmFile && (await desk.host.run(["cat", tpmFile])).stdout.trim();
 }

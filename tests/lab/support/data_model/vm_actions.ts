@@ -2,7 +2,18 @@
 /** A VM's life by hand: creation, names, disks, snapshots, deletion and the trash. */
 import assert from "node:assert/strict";
 import { until } from "../../../../scripts/lab/until.ts";
-import { action, canRun, freeNames, manualVms, MAX_DISKS, MAX_SIZE_MIB, powerOff } from "./action.ts";
+import { bootUefi } from "../firmware_markers.ts";
+import {
+  action,
+  canRun,
+  freeNames,
+  hasUefi,
+  manualVms,
+  MAX_DISKS,
+  MAX_SIZE_MIB,
+  powerOff,
+} from "./action.ts";
+import { readDomains } from "./markers.ts";
 import { isInSnapshot, isSameFile, type ModelDisk, type ModelVm, stateOf, type TrashEntry } from "./model.ts";
 import type { World } from "./world.ts";
 
@@ -17,14 +28,27 @@ const snapshotsOf = ({ model }: World) =>
 
 async function create(world: World, name: string, hasTpm: boolean): Promise<void> {
   const disks = [world.model.newDisk(1), world.model.newDisk(world.pick([1, 2]))];
+  // Variables and a TPM get their first markers before the VM starts.
   const isRunning = !hasTpm && world.chance(0.5);
   const flags = [
     ...disks.map(({ sizeMiB }) => `--disk size=${sizeMiB}MiB`),
-    ...hasTpm ? ["--firmware uefi --tpm"] : [],
+    hasTpm ? "--memory 128MiB --firmware uefi --tpm" : "--memory 64MiB",
     ...isRunning ? ["--start"] : [],
   ];
-  await world.runWorkflow(`vm create --name ${name} --cpu-model maximum --memory 64MiB ${flags.join(" ")}`);
-  await world.write(await world.adopt(name, { disks }, isRunning));
+  await world.runWorkflow(`vm create --name ${name} --cpu-model maximum ${flags.join(" ")}`);
+  const vm = await world.adopt(name, { disks }, isRunning);
+  await world.write(vm);
+  await bootIfUefi(world, vm);
+}
+
+/** Shows that a stopped UEFI VM boots with its variables and its TPM, and keeps both markers. */
+export async function bootIfUefi(world: World, vm: ModelVm): Promise<void> {
+  if (!hasUefi(vm) || vm.isRunning) return;
+  const domain = (await readDomains(world.desk)).find(({ uuid }) => uuid === vm.uuid) ?? assert.fail();
+  await bootUefi(world.desk.host, domain, () => world.run(`vm start ${vm.name}`));
+  vm.isRunning = true;
+  await powerOff(world, vm);
+  await world.verify();
 }
 
 export async function moveToTrash(world: World, vm: ModelVm): Promise<TrashEntry & { kind: "deleted" }> {
@@ -120,7 +144,8 @@ async function revert(world: World, snapshot: Snapshot, isWhole: boolean): Promi
   );
   vm.disks = disks.map((disk) => ({ ...disk }));
   vm.variables = state.variables;
-  if (isWhole) vm.tpm = state.tpm;
+  // Saved memory includes the TPM.
+  if (isWhole || resumes) vm.tpm = state.tpm;
   vm.isRunning ||= state.hasMemory;
   await world.expectReleases(vm);
 }
@@ -137,10 +162,13 @@ export const VM_ACTIONS = {
     world.model.lastNames.set(vm.uuid, name);
   }),
 
-  start: action(({ model }) => model.vms.filter((vm) => canRun(vm) && !vm.isRunning), async (world, vm) => {
-    await world.runWorkflow(`vm start ${vm.name}`);
-    vm.isRunning = true;
-  }),
+  start: action(
+    (world) => world.model.vms.filter((vm) => canRun(world, vm) && !vm.isRunning),
+    async (world, vm) => {
+      await world.runWorkflow(`vm start ${vm.name}`);
+      vm.isRunning = true;
+    },
+  ),
 
   restart: action(({ model }) => model.vms.filter(({ isRunning }) => isRunning), async (world, vm) => {
     // The firmware ignores the power button.
@@ -148,11 +176,12 @@ export const VM_ACTIONS = {
   }),
 
   clone: action(
-    (world) => freeNames(world).length > 0 ? manualVms(world).filter(canRun) : [],
+    (world) => freeNames(world).length > 0 ? manualVms(world).filter((vm) => canRun(world, vm)) : [],
     async (world, vm) => {
       const name = world.pick(freeNames(world));
       await world.runWorkflow(`vm clone ${vm.name} ${name} --start`);
-      const clone = await world.adopt(name, stateOf(vm), true);
+      // A clone gets an empty TPM.
+      const clone = await world.adopt(name, { ...stateOf(vm), tpm: vm.tpm && "" }, true);
       await world.verify();
       await world.write(clone);
     },
@@ -217,16 +246,19 @@ export const VM_ACTIONS = {
   deleteForGood: action(manualVms, deleteForGood),
 
   // The first file stays in the way, so the disks of the next VM with this name get other file names.
-  deleteKeepingDisk: action((world) => withoutSnapshots(world).filter(canRun), async (world, vm) => {
-    const [first = "", ...others] = await world.paths(vm);
-    await powerOff(world, vm);
-    await world.runWorkflow(`vm delete ${vm.name} --yes`);
-    world.history.push(`rm ${others.join(" ")}`);
-    if (others.length > 0) await world.desk.must(`rm ${others.join(" ")}`);
-    world.model.remove(vm);
-    assert.ok(vm.disks[0]);
-    world.model.keptFiles.set(first, vm.disks[0]);
-  }),
+  deleteKeepingDisk: action(
+    (world) => withoutSnapshots(world).filter((vm) => !hasUefi(vm)),
+    async (world, vm) => {
+      const [first = "", ...others] = await world.paths(vm);
+      await powerOff(world, vm);
+      await world.runWorkflow(`vm delete ${vm.name} --yes`);
+      world.history.push(`rm ${others.join(" ")}`);
+      if (others.length > 0) await world.desk.must(`rm ${others.join(" ")}`);
+      world.model.remove(vm);
+      assert.ok(vm.disks[0]);
+      world.model.keptFiles.set(first, vm.disks[0]);
+    },
+  ),
 
   removeKeptFiles: action(({ model }) => model.keptFiles.size > 1 ? [model] : [], removeKeptFiles),
 

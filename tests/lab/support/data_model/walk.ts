@@ -17,7 +17,7 @@ import { LIVE_RESTORE_ACTIONS } from "./live_restore_actions.ts";
 import { REPLICA_ACTIONS, syncAll } from "./replica_actions.ts";
 import { SITE_ACTIONS, switchOver } from "./site_actions.ts";
 import { STACK_ACTIONS } from "./stack_actions.ts";
-import { deleteForGood, removeKeptFiles, undelete, VM_ACTIONS } from "./vm_actions.ts";
+import { bootIfUefi, deleteForGood, removeKeptFiles, undelete, VM_ACTIONS } from "./vm_actions.ts";
 import { type Course, World } from "./world.ts";
 
 const LOCAL_ACTIONS = {
@@ -64,6 +64,8 @@ export interface WalkOptions {
   readonly opening?: readonly ActionName[];
   /** Ignores exports and the trash, so that an older version gets as far as its wrong data. */
   readonly checksOnlyData?: boolean;
+  /** Lets any action start UEFI VMs. Otherwise they boot only when they are created and finally recovered. */
+  readonly startsUefiOften?: boolean;
   /** The share of workflows whose client is killed half-way. */
   readonly killRate: number;
   /** Adds a second cluster, and the actions of replication. */
@@ -88,11 +90,12 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
     held.use(
       await LabCluster.start(held.use(await TestLab.up({ hosts: 1 })), executable ? { executable } : {}),
     );
-  const { checksOnlyData = false, opening = [] } = options;
+  const { checksOnlyData = false, startsUefiOften = false, opening = [] } = options;
   const course: Course = {
     random: seededRandom(seed),
     killRate,
     checksOnlyData,
+    startsUefiOften,
     sites,
     history: [],
     worlds: [],
@@ -162,6 +165,7 @@ async function recoverEverything(world: World): Promise<void> {
     await undelete(world, entry);
     assert.ok(model.find(entry.vm.uuid), "nothing keeps it in the trash");
     await world.verify();
+    await bootIfUefi(world, entry.vm);
     await clear();
   }
   await recoverCopies(world);
@@ -171,6 +175,7 @@ async function recoverCopies(world: World): Promise<void> {
   for (const backup of world.model.backups) {
     const copy = await restoreAsCopy(world, backup, "copy");
     await world.verify();
+    await bootIfUefi(world, copy);
     await deleteForGood(world, copy);
   }
 }

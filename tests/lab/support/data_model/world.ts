@@ -5,10 +5,11 @@ import type { TrashList } from "../../../../lib/model/api.gen.ts";
 import type { Backup } from "../../../../lib/model/storage/backup.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
 import type { CliHost } from "../cli_host.ts";
+import { readFirmwareMarkers } from "../firmware_markers.ts";
 import type { LabDaemon } from "../lab_daemon.ts";
 import type { TwoSites } from "../two_sites.ts";
 import { runAndKill } from "./dying_client.ts";
-import { readDisks, readDomains, readTpm, readVariables, writeMarkers } from "./markers.ts";
+import { readDisks, readDomains, writeMarkers } from "./markers.ts";
 import {
   isInSnapshot,
   type MachineState,
@@ -29,6 +30,7 @@ export interface Course {
   /** The share of workflows whose client is killed half-way. */
   readonly killRate: number;
   readonly checksOnlyData: boolean;
+  readonly startsUefiOften: boolean;
   /** The commands so far, for the report of a failure. */
   readonly history: string[];
   readonly sites: TwoSites | undefined;
@@ -92,14 +94,16 @@ export class World {
     return code === 0 ? undefined : stderr + stdout;
   }
 
-  /** Stands in for the guest: gives every part of the VM a new marker. */
+  /** Stands in for the guest: gives each disk a new marker, and the variables and TPM of a stopped VM. */
   async write(vm: ModelVm): Promise<void> {
     const domain = (await readDomains(this.desk)).find(({ uuid }) => uuid === vm.uuid);
     assert.equal(domain?.disks.length, vm.disks.length, `the disks of ${vm.name}`);
     const offset = OFFSETS[this.#writes++ % OFFSETS.length] ?? 0;
     for (const disk of vm.disks) disk.markers = { ...disk.markers, [offset]: this.model.newMarker() };
-    vm.variables = domain.variablesFile && this.model.newMarker();
-    vm.tpm = domain.tpmFile && this.model.newMarker();
+    if (!domain.isRunning) {
+      vm.variables = domain.variablesFile && this.model.newMarker();
+      vm.tpm = domain.tpmFile && this.model.newMarker();
+    }
     this.history.push(`# ${vm.name} writes ${vm.disks.map(({ markers }) => markers[offset]).join(" ")}`);
     await writeMarkers(this.desk, domain, vm, offset);
   }
@@ -161,12 +165,13 @@ export class World {
     ]);
     const vms: Record<string, VmSummary> = {};
     for (const domain of domains) {
+      const { variables, tpm } = await readFirmwareMarkers(this.desk.host, domain);
       vms[domain.uuid] = {
         name: domain.name,
         isRunning: domain.isRunning,
         disks: domain.disks.map(({ file }) => disks.get(file) ?? ""),
-        variables: await readVariables(this.desk, domain),
-        tpm: await readTpm(this.desk, domain),
+        variables,
+        tpm,
         snapshots: (await this.snapshots(domain.uuid)).items.map(({ name }) => name).sort(),
       };
     }
