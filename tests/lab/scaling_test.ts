@@ -28,7 +28,7 @@ const LINES: readonly (readonly [site: number, line: string, refusal?: RegExp])[
   [1, "replica promote web --no-start --yes"],
   [2, "replica failback web --yes"],
   [1, "remote confirm-down b --yes", /answers/],
-  [2, "remote fence a none --host virt1"],
+  [2, "remote fence a none --host virt1", /there is none/],
   [1, "replica delete web --yes"],
   [1, "remote delete b --yes"],
   [1, `storage adopt ${IMAGES} --host virt1 --yes`],
