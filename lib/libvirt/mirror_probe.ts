@@ -65,7 +65,7 @@ export async function probeMirrorStart(executable: string): Promise<boolean> {
 async function run(program: string, args: readonly string[]): Promise<void> {
   const tool = { path: `/usr/bin/${program}`, from: "qemu-utils", timeoutMs: TIMEOUT_MS };
   const { code, stderr } = await runTool(tool, args);
-  if (code !== 0) throw new VirtxError("refused", `${program} failed: ${stderr}`);
+  if (code !== 0) throw new VirtxError("refused", `Cannot prepare the test images: ${stderr}`);
 }
 
 /** Returns how many bytes the mirror has copied when it is ready. */

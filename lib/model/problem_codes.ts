@@ -25,7 +25,7 @@ export const PROBLEM_CODES = {
   backup_uncovered: ["warning", "Make a job select or exclude it with virtx backup job set"],
   backup_unrestorable: [
     "warning",
-    "Correct the VM and back it up again, then delete the old backups; virtx backup download saves their disks",
+    "Correct the VM and back it up again, then delete the old backups; their disks can still be downloaded",
   ],
   backup_upload_failed: ["warning", "Fix the cause; the job retries automatically"],
   ca_expiring: ["warning", "Run virtx cluster recertify"],

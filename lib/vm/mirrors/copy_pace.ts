@@ -88,12 +88,14 @@ export function describeLag(
   const bandwidth = Math.max(1, Math.floor(allowed / MIB));
   const iops = Math.max(1, Math.floor(allowed / CHUNK_BYTES));
   const limits = `bandwidth=${bandwidth}MiB,iops=${iops}`;
-  const flags = disks.map((path) => `--disk ${operandFor(path, "PATH")},${limits}`);
+  const commands = disks.map((path) =>
+    `virtx vm update ${operandFor(vm.name, vm.uuid)} --disk ${operandFor(path, "PATH")},${limits}`
+  );
   const speed = `${(bytesPerSecond / MIB).toFixed(1)} MiB/s`;
   return {
     reason: `the guest writes faster than its ${
       disks.length > 1 ? "disks are" : "disk is"
     } copied (${speed})`,
-    remedy: `virtx vm update ${operandFor(vm.name, vm.uuid)} ${flags.join(" ")}`,
+    remedy: commands.join(" && "),
   };
 }

@@ -180,7 +180,7 @@ export class BackupService implements LazyBackups {
   async reportUnrestorableBackups(health: Health): Promise<void> {
     const { alerts, more } = await this.#o.storage.restoreAlerts.read();
     const reasons = alerts.map(({ reason }) => reason);
-    if (more > 0) reasons.push(`${more} more VMs have such backups; see virtx backup verify`);
+    if (more > 0) reasons.push(`${more} more VMs have such backups; verify the backups to list them`);
     if (reasons.length === 0) return void health.clear("unrestorable backups");
     health.report("unrestorable backups", {
       code: "backup_unrestorable",

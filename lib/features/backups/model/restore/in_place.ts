@@ -176,7 +176,9 @@ function targetsOf(
       }\n  --pair ${saved.path}=none`,
     );
   }
-  if (targets.size === 0) throw refusal("all disks in the backup have skip-backup now; name one with --disk");
+  if (targets.size === 0) {
+    throw refusal("all disks in the backup have skip-backup now; select the one to restore");
+  }
   if (doubts.length > 0) {
     throw refusal(
       `its disks cannot be matched to those in backup ${backup.name}. Restore it as a new VM (--name), ` +
