@@ -84,6 +84,14 @@ Deno.test("live migrations keep the bitmaps of backups and replicas whole", asyn
     await requireCycle();
   });
 
+  await t.step("a VM with a snapshot migrates right after its first backup", async () => {
+    await sites.desk(1).must(`set -e
+      virtx vm create --name layered --host virt1 --cpu-model maximum --memory 64MiB --disk size=2MiB --start
+      virtx snapshot create layered one
+      virtx vm backup layered
+      virtx vm migrate layered --host virt3`);
+  });
+
   await t.step("a linked clone migrates after a backup, also while a local disk is copied", async () => {
     const desk = sites.desk(1);
     for (const [n, { path }] of [[1, first], [3, second]] as const) {

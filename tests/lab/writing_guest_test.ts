@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** A guest keeps writing through every job on its disk, on this machine's QEMU. No write may get lost. */
+import assert from "node:assert/strict";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { NumberingGuest } from "./support/numbering_guest.ts";
 import { LOCAL_POOL, writingLab } from "./support/writing_lab.ts";
@@ -81,5 +82,15 @@ Deno.test("jobs on disks keep every acknowledged write of a running guest", asyn
     await one.must("virtx vm migrate db --host virt2 --copy-disks");
     db.desk = two;
     await db.check();
+  });
+
+  await t.step("the daemon and doctor have both tested this QEMU, with the same result", async () => {
+    const { engines: [qemu] } = JSON.parse((await one.sh("virtxd doctor -o json")).stdout);
+    assert.deepEqual(qemu.tested, ["qemu_mirror_start"]);
+    const isSafe = !qemu.defects.includes("qemu_mirror_start");
+    assert.match(
+      lab.cluster.daemon(1).process.output,
+      new RegExp(`tested QEMU for lost writes.*isSafe\\W+${isSafe}`),
+    );
   });
 });
