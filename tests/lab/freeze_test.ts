@@ -16,25 +16,28 @@ Deno.test("a guest is frozen unless it opts out, and gets the time after a pause
   const cli = await CliHost.set(cluster);
   await using guest = await startWithFileSystem(cli);
   const { uuid } = guest;
-  /** A freeze writes the guest's cache to the disk. */
-  const isFlushedBy = async (word: string, line: string) => {
+  const superblock = () => guest.run("dd if=/dev/vdb bs=1k skip=1 count=1 2>/dev/null | md5sum");
+  /** Only a freeze updates ext4's superblock. Cached data is no proof, since Linux may write it at any time. */
+  const isFrozenBy = async (word: string, line: string) => {
     await guest.run(`echo marker-${word} > /m/${word}`);
+    const before = await superblock();
     const { code, stderr } = await cli.sh(line);
     assert.equal(code, 0, stderr);
     assert.doesNotMatch(stderr, /warning|crash-consistent/i);
-    return (await cli.sh(`grep -q marker-${word} /vms/ds/data*`)).code === 0;
+    if (await superblock() === before) return false;
+    await cli.must(`grep -q marker-${word} /vms/ds/data*`);
+    return true;
   };
-  await guest.run("echo 0 > /proc/sys/vm/dirty_writeback_centisecs; mount -o remount,commit=3600 /m");
 
   await step("a snapshot freezes it", async () => {
-    assert.ok(await isFlushedBy("frozen", "virtx snapshot create web1 frozen"));
+    assert.ok(await isFrozenBy("frozen", "virtx snapshot create web1 frozen"));
   });
 
   await step("after the opt-out, no copy freezes it or warns, and each keeps the setting", async () => {
     await cli.must("virtx vm update web1 --fs-freeze no --apply now-or-refuse");
-    assert.ok(!await isFlushedBy("snapshot", "virtx snapshot create web1 plain"));
-    assert.ok(!await isFlushedBy("backup", "virtx vm backup web1"));
-    assert.ok(!await isFlushedBy("clone", "virtx vm clone web1 copy"));
+    assert.ok(!await isFrozenBy("snapshot", "virtx snapshot create web1 plain"));
+    assert.ok(!await isFrozenBy("backup", "virtx vm backup web1"));
+    assert.ok(!await isFrozenBy("clone", "virtx vm clone web1 copy"));
     assert.deepEqual(await consistencies(cli, "web1"), { frozen: "frozen", plain: "crash" });
     assert.match(await cli.must("virtx backup list web1"), /not frozen/);
     await cli.must("virtx backup restore web1 --name restored");
@@ -44,7 +47,7 @@ Deno.test("a guest is frozen unless it opts out, and gets the time after a pause
     assert.match(await cli.must("virtx vm export web1"), /fs_freeze: false/);
     assert.doesNotMatch((await cli.sh("virtx problem list -o json")).stdout, /frozen|freeze/);
     await cli.must("virtx vm update web1 --fs-freeze yes");
-    assert.ok(await isFlushedBy("again", "virtx vm backup web1"));
+    assert.ok(await isFrozenBy("again", "virtx vm backup web1"));
   });
 
   const lagS = async () => Date.now() / 1_000 - Number(await guest.run("date +%s"));
