@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { kill } from "../../../../scripts/lab/faults/processes.ts";
+import { versionNumber } from "../../../../lib/model/version_number.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { Runstate } from "../../../../lib/model/enums.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
@@ -27,6 +28,12 @@ async function requireCopied(vm: KnownVm): Promise<void> {
     assert.doesNotMatch(await vm.desk.must(`qemu-img info -U ${file}`), /backing file/);
   }
   await vm.check("after the copy");
+}
+
+/** Then the copy ends with a pause for a flush. Later QEMUs have usually written their tables by that time. */
+async function leavesTablesUnflushed({ desk }: KnownVm): Promise<boolean> {
+  const [version = ""] = /[\d.]{5,}/.exec(await desk.must("qemu-img --version")) ?? [];
+  return versionNumber(version) <= versionNumber("10.0.2");
 }
 
 async function refusalOf({ desk }: KnownVm, line: string): Promise<string> {
@@ -56,6 +63,17 @@ Deno.test("a live restore loses nothing when virtxd or QEMU is killed at any ste
     await cluster.killDaemon(1);
   };
 
+  const restoreUntilPauseOrEnd = async (): Promise<void> => {
+    const { process } = cluster.daemon(1);
+    const before = process.output.length;
+    await vm.desk.must(`echo stream.paused > ${STOP_FILE}`);
+    await vm.must("backup restore --live --restart --yes --no-wait");
+    const reached = () => /stream\.paused|disk copied in the background/.exec(process.output.slice(before));
+    await until("the pause or the end of the copy", () => reached() ?? undefined, PATIENCE_MS);
+    await vm.desk.must(`rm ${STOP_FILE}`);
+    await cluster.killDaemon(1);
+  };
+
   await t.step("before it is committed, the old disks stay", async () => {
     await vm.write();
     await restoreUntil("update.provisioned");
@@ -68,7 +86,8 @@ Deno.test("a live restore loses nothing when virtxd or QEMU is killed at any ste
     const point of ["workflow.start", "stream.pulling", "stream.paused", "stream.detached", "stream.unmarked"]
   ) {
     await t.step(`virtxd at ${point}`, async () => {
-      await restoreUntil(point);
+      if (point === "stream.paused" && !await leavesTablesUnflushed(vm)) await restoreUntilPauseOrEnd();
+      else await restoreUntil(point);
       vm.content = saved;
       await cluster.startDaemon(1, DAEMON);
       await cluster.daemon(1).until(vm.uuid, Runstate.running);
