@@ -170,6 +170,7 @@ Deno.test("the doctor finds nothing on a healthy host, and names what is done to
       engine: "QEMU",
       version,
       defects: defectsOf("QEMU", versionNumber(version)),
+      tested: ["qemu_mirror_start"],
     });
     assert.deepEqual(problems, []);
   });
