@@ -76,7 +76,7 @@ Deno.test("a VM with a qcow2 file of version 2 is backed up in full, and is told
       `<domain type="qemu"><name>legacy</name><memory unit="MiB">64</memory><os><type>hvm</type></os><devices>${disk}</devices></domain>`;
     await cli.must(`echo '${xml}' | virsh define /dev/stdin && virsh start legacy`);
     await cli.shows("virtx vm import legacy --dry-run 2>&1", ADVICE);
-    assert.match(await virtx("vm import legacy"), ADVICE);
+    assert.match(await virtx("vm import legacy --yes"), ADVICE);
     assert.match(await virtx("vm backup legacy"), ADVICE);
     await virtx(`vm move-disk legacy ${file} /vms/ds/legacy.qcow2`);
     await virtx("vm backup legacy");

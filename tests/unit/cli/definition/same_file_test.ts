@@ -203,6 +203,17 @@ Deno.test("vm update with a file", async (t) => {
     for (const field of setFields(def)) covered.add(field);
   });
 
+  await t.step("a file that exceeds the limits for new VMs changes nothing the second time", async () => {
+    const name = "a-name-that-is-longer-than-new-vms-may-have";
+    const text = `name: ${name}\nmemory: 64MiB\nrelaxed_limits: true\n` +
+      "disks: [size: 1MiB, {size: 1MiB, bus: virtio-blk, iothread: false, skip_backup: true}]";
+    const path = write(text);
+    await must(`vm create ${path}`);
+    await unchanged(`${name} ${path}`);
+    await unchanged(`${name} ${write(await must(`vm export ${name}`))}`);
+    for (const field of setFields(await defOf(name))) covered.add(field);
+  });
+
   await t.step("those files had every field of the API's definition", () => {
     const merged = (fields: Iterable<string>) =>
       new Set([...fields].map((one) => one.replace("osdisk", "disks")));

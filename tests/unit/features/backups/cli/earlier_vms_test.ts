@@ -84,7 +84,8 @@ Deno.test("remembered names hide no backups of a deleted VM", async (t) => {
     for (trash of ["answers", "is old"] as const) {
       assert.ok((await remember()).includes(renamed), trash);
       const ofDb = await virtx("backup list db", `http://127.0.0.1:${proxy.addr.port}`);
-      assert.ok(!ofDb.includes(renamed), trash);
+      assert.ok(!ofDb.includes(`"db" is ${renamed}`), trash);
+      assert.match(ofDb, /An earlier VM "db" is now called "web" \(deleted/, trash);
     }
   });
 
