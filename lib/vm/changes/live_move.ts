@@ -30,7 +30,7 @@ import { MirrorJob, type PausedStart } from "../mirrors/mirror_job.ts";
 
 /** How often libvirt is asked whether the copy is ready. */
 const LOOK_MS = 250;
-/** The longest pause while QEMU clears a raw target, which some storage does by writing zeros. */
+/** The longest pause while QEMU clears the target. Without a limit, a huge disk would take minutes. */
 const CLEARING_MS = 10_000;
 
 /**
@@ -195,10 +195,11 @@ export class LiveMove {
    * all of its tables for that, which a rehearsal allocates.
    */
   #fullCopyStart(targetFormat: string | undefined): PausedStart {
-    if (targetFormat === "qcow2") return { rehearses: this.#disk.discard === true };
+    if (this.#disk.discard !== true) return {};
     const why = "its QEMU may lose writes at the start of a copy, and the new disk takes too long to clear " +
-      "for a pause. Upgrade QEMU and restart or migrate the VM, or move the disk while the VM is off";
-    return { limit: { ms: CLEARING_MS, error: this.#failure(why) } };
+      "for a pause. Turn off the disk's discard, or upgrade QEMU, and restart the VM; or move the disk " +
+      "while the VM is off";
+    return { rehearses: targetFormat === "qcow2", limit: { ms: CLEARING_MS, error: this.#failure(why) } };
   }
 
   get #what(): string {
