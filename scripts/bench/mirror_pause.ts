@@ -24,7 +24,8 @@ const bench: Bench = async ({ skip }) => {
   const desk = await CliHost.set(cluster);
   const rows: BenchRow[] = [];
   for (const [size, sizeMiB] of [["200 GiB", 200 * 2 ** 10], ["10 TiB", 10 * 2 ** 20]] as const) {
-    for (const job of ["merge", "move", "move with discard"]) {
+    // With discard, the larger disk takes longer to clear than virtxd pauses a guest for.
+    for (const job of ["merge", "move", ...size === "200 GiB" ? ["move with discard"] : []]) {
       const disk = "/vms/ds/db.qcow2";
       const settings = job === "move with discard" ? ",discard=yes" : "";
       const guest = await NumberingGuest.create(desk, "db", { disk, sizeMiB, settings, isUntested: true });
