@@ -17,7 +17,7 @@ Deno.test("a guest is frozen unless it opts out, and gets the time after a pause
   await using guest = await startWithFileSystem(cli);
   const { uuid } = guest;
   const superblock = () => guest.run("dd if=/dev/vdb bs=1k skip=1 count=1 2>/dev/null | md5sum");
-  /** Only a freeze updates ext4's superblock. Cached data is no proof, since Linux may write it at any time. */
+  /** Only a freeze updates ext4's superblock, whereas Linux may write cached data at any time. */
   const isFrozenBy = async (word: string, line: string) => {
     await guest.run(`echo marker-${word} > /m/${word}`);
     const before = await superblock();

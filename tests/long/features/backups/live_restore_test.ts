@@ -30,7 +30,7 @@ async function requireCopied(vm: KnownVm): Promise<void> {
   await vm.check("after the copy");
 }
 
-/** Then the copy ends with a pause for a flush. Later QEMUs have usually written their tables by that time. */
+/** Then the copy ends with a pause for a flush. On 10.0.13 and 11.1, it was seen to end without one. */
 async function leavesTablesUnflushed({ desk }: KnownVm): Promise<boolean> {
   const [version = ""] = /[\d.]{5,}/.exec(await desk.must("qemu-img --version")) ?? [];
   return versionNumber(version) <= versionNumber("10.0.2");
