@@ -271,6 +271,10 @@ export class Tidying {
       checkCancelled,
       whilePaused: (task) => this.#whilePaused(tree, task),
     });
+    const cancelAndThrow = async (error: unknown): Promise<never> => {
+      if (mirrorTo(await hypervisor.liveXml(uuid), parent)) await hypervisor.mirrors.cancel(uuid, target);
+      throw error;
+    };
     const isBegun = (await hypervisor.mirrors.progress(uuid, target)).exists;
     if (!isBegun) await this.#bitmaps.dropUnmergeable(uuid, [file, parent], target);
     if (isBegun) {
@@ -279,12 +283,8 @@ export class Tidying {
       if (isTop && mirrorTo(live, parent) && !await hypervisor.mirrorSafety.isProven(uuid, live)) {
         return await hypervisor.mirrors.cancel(uuid, target);
       }
-    } else if (isTop) {
-      await job.start(commit).catch(async (error) => {
-        if (mirrorTo(await hypervisor.liveXml(uuid), parent)) await hypervisor.mirrors.cancel(uuid, target);
-        throw error;
-      });
-    } else await commit();
+    } else if (isTop) await job.start(commit).catch(cancelAndThrow);
+    else await commit();
     await fault?.("snapshot.merging");
     this.control?.follow(() => job.progress);
     const poll = patientPoll(hypervisor, async (): Promise<"merged" | "ready" | CopyProgress | undefined> => {
@@ -303,7 +303,7 @@ export class Tidying {
         await hypervisor.mirrors.cancel(uuid, target);
         checkCancelled();
       }
-      if (state && isTop) await job.follow(state);
+      if (state && isTop) await job.follow(state).catch(cancelAndThrow);
       else if (state) job.show(state);
       await delay(ms);
     }
