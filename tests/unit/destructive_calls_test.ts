@@ -39,7 +39,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "libvirt/hypervisor.ts": [1, "the binding"],
   "libvirt/migration/remote.ts": [1, "the binding"],
   "libvirt/mirror_probe.ts": [1, "its work directory"],
-  "features/replication/server/nbd/images.ts": [2, "its own sockets"],
+  "storage/nbd/images.ts": [2, "its own sockets"],
   "features/replication/server/source/staging.ts": [2, "its own copies of changes"],
   "features/replication/server/target/promotions.ts": [1, "the first of two names of a file"],
   "features/replication/server/target/store.ts": [1, "files that no point of the replica needs"],

@@ -83,7 +83,7 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
 
 async function load({ core, context, apiPorts }: FeatureHost): Promise<Replicator> {
   const { Replicator } = await import("./server/replicator.ts");
-  const { Images } = await import("./server/nbd/images.ts");
+  const { Images } = await import("../../storage/nbd/images.ts");
   const { hostUuid, hypervisor, monitor, inventory, cluster, storage, secrets, platform, kinds } = core;
   const { clock, log, health, fault, credentials, directories } = context;
   return new Replicator({

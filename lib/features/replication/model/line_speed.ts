@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Fits requests to a line whose speed is only known from the requests before. */
-import { BLOCK_BYTES, BODY_MAX_BYTES } from "./pieces.ts";
+import { BLOCK_BYTES } from "../../../model/storage/disk_ranges.ts";
+import { BODY_MAX_BYTES } from "./pieces.ts";
 
 /** Far below the minute that a host with a site certificate gives a request. */
 const REQUEST_MS = 2_000;

@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Decides what is sent of a disk, and how it is laid out in a request. */
-import { VirtxError } from "../../../model/error.ts";
-
-/** Bytes of a disk. */
-export interface Range {
-  readonly offset: number;
-  readonly length: number;
-}
+import { FRAMES_MAX, HEADER_BYTES, ZERO_FRAME_MAX_BYTES } from "../../../model/storage/disk_frames.ts";
+import { BLOCK_BYTES, type Range } from "../../../model/storage/disk_ranges.ts";
 
 /**
  * - `zero`: the source has zeros.
@@ -20,32 +15,18 @@ export interface Piece extends Range {
   readonly action: Action;
 }
 
-/** The unit in which disks are compared. */
-export const BLOCK_BYTES = 256 * 1024;
 /** The most data, and the most pieces, in one request. */
 export const BATCH_BYTES = 4 << 20;
-export const BATCH_PIECES = 1_024;
+export const BATCH_PIECES = FRAMES_MAX;
 
-/** A frame is an offset (8 bytes), a length (4), whether it is zeros (4), and otherwise its data. */
-export const HEADER_BYTES = 16;
 export const BODY_MAX_BYTES = BATCH_BYTES + BATCH_PIECES * HEADER_BYTES;
 
 const PIECE_BYTES: Readonly<Record<Action, number>> = {
-  zero: 1 << 30,
+  zero: ZERO_FRAME_MAX_BYTES,
   send: 1 << 20,
   fill: 1 << 20,
   compare: BLOCK_BYTES,
 };
-
-/** Adds a range to ascending ones, grown to whole blocks of a disk of this size. */
-export function addBlocks(ranges: Range[], { offset, length }: Range, diskBytes: number): void {
-  const start = offset - offset % BLOCK_BYTES;
-  const end = Math.min(diskBytes, Math.ceil((offset + length) / BLOCK_BYTES) * BLOCK_BYTES);
-  const last = ranges.at(-1);
-  if (last === undefined || last.offset + last.length < start) {
-    ranges.push({ offset: start, length: end - start });
-  } else ranges[ranges.length - 1] = { offset: last.offset, length: end - last.offset };
-}
 
 /** Cuts a range into pieces that fit into a request. */
 export function* piecesOf({ offset, length }: Range, action: Action): Generator<Piece> {
@@ -105,42 +86,4 @@ export async function* inBatches(pieces: AsyncIterable<Piece>): AsyncGenerator<r
     bytes += size;
   }
   if (batch.length > 0) yield batch;
-}
-
-export function isAllZero(bytes: Uint8Array): boolean {
-  for (let at = 0; at < bytes.length; at++) if (bytes[at] !== 0) return false;
-  return true;
-}
-
-export function writeHeader(body: Uint8Array, at: number, { offset, length }: Range, isZero: boolean): void {
-  const header = new DataView(body.buffer, body.byteOffset + at, HEADER_BYTES);
-  header.setBigUint64(0, BigInt(offset));
-  header.setUint32(8, length);
-  header.setUint32(12, Number(isZero));
-}
-
-/** A write to a replica. Without data, it writes zeros. */
-export interface Frame extends Range {
-  readonly data: Uint8Array | undefined;
-}
-
-/** The frames of a request, which refer to its bytes. @throws VirtxError invalid */
-export function parseFrames(body: Uint8Array, diskBytes: number): readonly Frame[] {
-  const view = new DataView(body.buffer, body.byteOffset, body.byteLength);
-  const frames: Frame[] = [];
-  for (let at = 0; at < body.length;) {
-    if (frames.length === BATCH_PIECES) throw new VirtxError("invalid", "the data has too many frames");
-    if (at + HEADER_BYTES > body.length) throw new VirtxError("invalid", "the data is cut short");
-    const offset = Number(view.getBigUint64(at));
-    const length = view.getUint32(at + 8);
-    const isZero = view.getUint32(at + 12) !== 0;
-    const start = at + HEADER_BYTES;
-    at = start + (isZero ? 0 : length);
-    if (at > body.length) throw new VirtxError("invalid", "the data is cut short");
-    if (length === 0 || length > PIECE_BYTES.zero || offset + length > diskBytes) {
-      throw new VirtxError("invalid", `${length} bytes at ${offset} do not fit the disk`);
-    }
-    frames.push({ offset, length, data: isZero ? undefined : body.subarray(start, at) });
-  }
-  return frames;
 }

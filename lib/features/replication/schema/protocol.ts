@@ -3,7 +3,8 @@
 import { DISK_MAX_MIB } from "../../../model/limits.ts";
 import { Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
-import { BATCH_PIECES, BLOCK_BYTES } from "../model/pieces.ts";
+import { BATCH_PIECES } from "../model/pieces.ts";
+import { BLOCK_BYTES } from "../../../model/storage/disk_ranges.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, Digest, FilePool, RemoteHosts, SettingsSchema } from "./objects.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";

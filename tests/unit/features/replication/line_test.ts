@@ -8,12 +8,8 @@ import {
   nextRequestBytes,
   REQUEST_MIN_BYTES,
 } from "../../../../lib/features/replication/model/line_speed.ts";
-import {
-  BODY_MAX_BYTES,
-  parseFrames,
-  type Piece,
-  takePiece,
-} from "../../../../lib/features/replication/model/pieces.ts";
+import { BODY_MAX_BYTES, type Piece, takePiece } from "../../../../lib/features/replication/model/pieces.ts";
+import { parseFrames } from "../../../../lib/model/storage/disk_frames.ts";
 import {
   compressChunk,
   decompress,

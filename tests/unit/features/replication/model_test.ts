@@ -2,13 +2,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { intervalText, parseMap } from "../../../../lib/features/replication/client/replicas.ts";
-import {
-  differences,
-  HEADER_BYTES,
-  parseFrames,
-  type Range,
-  writeHeader,
-} from "../../../../lib/features/replication/model/pieces.ts";
+import { differences } from "../../../../lib/features/replication/model/pieces.ts";
+import { HEADER_BYTES, parseFrames, writeHeader } from "../../../../lib/model/storage/disk_frames.ts";
+import type { Range } from "../../../../lib/model/storage/disk_ranges.ts";
 import {
   type History,
   nextMerge,

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { HEADER_BYTES, writeHeader } from "../../../../lib/features/replication/model/pieces.ts";
+import { HEADER_BYTES, writeHeader } from "../../../../lib/model/storage/disk_frames.ts";
 import { withPoint } from "../../../../lib/features/replication/model/points.ts";
 import type { Site } from "../../../../lib/features/replication/server/common/site.ts";
-import { Images } from "../../../../lib/features/replication/server/nbd/images.ts";
+import { Images } from "../../../../lib/storage/nbd/images.ts";
 import { Session } from "../../../../lib/features/replication/server/target/session.ts";
 import { ReplicaStore } from "../../../../lib/features/replication/server/target/store.ts";
 import { Tree } from "../../../../lib/posix/tree.ts";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { type Piece, piecesOf, type Range } from "../../../../lib/features/replication/model/pieces.ts";
+import { type Piece, piecesOf } from "../../../../lib/features/replication/model/pieces.ts";
+import type { Range } from "../../../../lib/model/storage/disk_ranges.ts";
 import {
   afterCycle,
   isDue,
@@ -10,7 +11,7 @@ import {
   withDifference,
 } from "../../../../lib/features/replication/model/verification.ts";
 import { copyBase, neededFor } from "../../../../lib/features/replication/server/common/tracking.ts";
-import { Images } from "../../../../lib/features/replication/server/nbd/images.ts";
+import { Images } from "../../../../lib/storage/nbd/images.ts";
 import { Scan } from "../../../../lib/features/replication/server/source/scan.ts";
 import { sha256 } from "../../../../lib/std/sha256.ts";
 import { must } from "../../../../scripts/command.ts";

@@ -9,7 +9,7 @@ import { nameBelowRoot } from "../../../../storage/location.ts";
 import type { VmService } from "../../../../vm/service/service.ts";
 import type { Departure } from "../../model/departure.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
-import type { Images } from "../nbd/images.ts";
+import type { Images } from "../../../../storage/nbd/images.ts";
 
 /** What the parts of replication use of this host. */
 export type Site =

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes } from "node:crypto";
-import { readAuthorities } from "../../../../client/authority.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { errorMessage, isAway, VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../../model/placement_rules.ts";
-import { fingerprintOf } from "../../../../pki/join_token.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
 import type { SecretService } from "../../../../secrets/secret_service.ts";
-import { formatAddress, parseAddress } from "../../../../std/address.ts";
 import { byName } from "../../../../std/by_name.ts";
 import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
@@ -23,8 +20,13 @@ import { sha256 } from "../../../../std/sha256.ts";
 import { fenceSecret } from "./fences.ts";
 import { Link } from "./link.ts";
 import { changedSelections } from "./selections.ts";
-import { isDigestOf, keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
-import { scopeOf } from "../../../../pki/host_certificate.ts";
+import {
+  apiAddressOf,
+  findAuthority,
+  fingerprintText,
+  isDigestOf,
+} from "../../../../peers/other_clusters.ts";
+import { keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const INVITATION_MS = 3_600_000;
@@ -270,12 +272,7 @@ export class RemoteAdministration {
   }
 
   #addressOf(host: string, flag: string): string {
-    const peer = this.#site.cluster.member(host)?.peer;
-    if (peer) return formatAddress({ hostname: peer.address, port: peer.port });
-    const { hostUuid, credentials, apiPort: port } = this.#site;
-    const [hostname] = credentials ? scopeOf(credentials.current.certificate).addresses : [];
-    if (host === hostUuid && hostname && port) return formatAddress({ hostname, port });
-    throw new VirtxError("conflict", `The address of this cluster is not known; give it with ${flag}`);
+    return apiAddressOf(this.#site, host, flag);
   }
 
   #secrets(): SecretService {
@@ -286,16 +283,4 @@ export class RemoteAdministration {
       "Remotes need a secured cluster; see virtx cluster secure, or on a single host virtxd install --web",
     );
   }
-}
-
-function fingerprintText(certificate: string): string {
-  return fingerprintOf(certificate).reduce((text, byte) => text + byte.toString(16).padStart(2, "0"), "");
-}
-
-async function findAuthority(address: string, fingerprint: string): Promise<string> {
-  const at = parseAddress(address);
-  const { certificates = [] } = at ? await readAuthorities(at, AbortSignal.timeout(QUESTION_MS)) : {};
-  const authority = certificates.find((certificate) => fingerprintText(certificate) === fingerprint);
-  if (authority) return authority;
-  throw new VirtxError("conflict", `The token was not issued by the cluster at ${address}`);
 }

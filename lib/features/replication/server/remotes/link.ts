@@ -1,6 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { X509Certificate } from "node:crypto";
-import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { readError } from "../../../../http/answer_error.ts";
 import { httpsRequest, sendRequest } from "../../../../http/node_messages.ts";
@@ -8,10 +6,8 @@ import { readBytes } from "../../../../http/read_bytes.ts";
 import { BYTES_TYPE, JSON_TYPE } from "../../../../http/respond.ts";
 import { exchange } from "../../../../http/transport.ts";
 import { type ErrorCode, errorMessage, isAway, VirtxError } from "../../../../model/error.ts";
-import { openChecked, ReadPool } from "../../../../peers/secure_channel.ts";
-import { readHostCertificate } from "../../../../pki/host_certificate.ts";
-import { TrustedAuthorities } from "../../../../pki/trusted_authorities.ts";
-import { parseAddress } from "../../../../std/address.ts";
+import { connectorTo } from "../../../../peers/other_clusters.ts";
+import { ReadPool } from "../../../../peers/secure_channel.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import { parse } from "../../../../wire/check.ts";
 import type * as z from "../../../../wire/zod.ts";
@@ -76,13 +72,7 @@ export class Link implements Disposable {
 
   constructor(target: LinkTarget) {
     this.target = target;
-    const { hostname: host = "", port = 0 } = parseAddress(target.address) ?? {};
-    const trusted = new TrustedAuthorities(target.authorities);
-    // A host shows its site's certificate to clients that ask for one of the names in that.
-    const servername = isIP(host) ? undefined : "remote.invalid";
-    const options = { host, port, ca: target.authorities, minVersion: "TLSv1.3" } as const;
-    this.#open = () =>
-      openChecked({ ...options, ...servername && { servername } }, (found) => objectionTo(found, trusted));
+    this.#open = connectorTo(target.address, target.authorities);
     this.#pool = new ReadPool(this.#open);
   }
 
@@ -228,20 +218,6 @@ export class Link implements Disposable {
         throw new VirtxError("unreachable", `remote "${name}": ${errorMessage(cause)}`, { cause });
       }
     });
-  }
-}
-
-function objectionTo(
-  certificate: X509Certificate | undefined,
-  trusted: TrustedAuthorities,
-): Error | undefined {
-  if (!certificate || !trusted.vouchFor(certificate, Date.now())) {
-    return new Error("its certificate is not trusted");
-  }
-  try {
-    readHostCertificate(new Uint8Array(certificate.raw));
-  } catch {
-    return new Error("its certificate is not that of a host");
   }
 }
 

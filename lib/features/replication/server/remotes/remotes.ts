@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { timingSafeEqual } from "node:crypto";
 import { Runstate } from "../../../../model/enums.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { RateLimit } from "../../../../std/rate_limit.ts";
@@ -9,7 +8,7 @@ import { msg } from "../../../../model/message.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import { Hello, type Question, StandingSchema } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { sha256 } from "../../../../std/sha256.ts";
+import { isDigestOf } from "../../../../peers/other_clusters.ts";
 import { IncomingRequests } from "./incoming.ts";
 import { type CallOptions, Link } from "./link.ts";
 
@@ -24,11 +23,6 @@ type Greeting = z.DataOf<typeof Hello>;
 /** The name of the cluster secret with a remote's key. */
 export function keySecret(id: string): string {
   return `remote:${id}`;
-}
-
-export function isDigestOf(secret: string, digest: string | undefined): boolean {
-  const encoder = new TextEncoder();
-  return digest !== undefined && timingSafeEqual(encoder.encode(sha256(secret)), encoder.encode(digest));
 }
 
 /** Knows the other clusters: who is calling, how to reach them, and what they say about a VM. */

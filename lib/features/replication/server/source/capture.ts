@@ -20,7 +20,7 @@ import { rangesMiB } from "../../../../storage/range_copy.ts";
 import { requireKnownLayers } from "../../../../vm/changes/layered_disks.ts";
 import { differences, type Piece, piecesOf } from "../../model/pieces.ts";
 import { mapped } from "../../model/settings.ts";
-import type { OpenImage } from "../nbd/images.ts";
+import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import type { Site } from "../common/site.ts";
 import {
   checkpointsOf,

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
-import { BATCH_PIECES, BLOCK_BYTES, HEADER_BYTES, type Range, writeHeader } from "../../model/pieces.ts";
+import { BATCH_PIECES } from "../../model/pieces.ts";
+import { BLOCK_BYTES, type Range } from "../../../../model/storage/disk_ranges.ts";
+import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames.ts";
 import { compressChunk } from "../remotes/compression.ts";
 import type { Payload } from "../remotes/link.ts";
 

@@ -2,9 +2,10 @@
 /** Compares a disk with its replica by hashes, and writes to neither. */
 import { awaitedLater } from "../../../../std/background.ts";
 import { sha256 } from "../../../../std/sha256.ts";
-import { BLOCK_BYTES, inBatches, type Piece, piecesOf, type Range } from "../../model/pieces.ts";
+import { BLOCK_BYTES, type Range } from "../../../../model/storage/disk_ranges.ts";
+import { inBatches, type Piece, piecesOf } from "../../model/pieces.ts";
 import { Digests } from "../../schema/protocol.ts";
-import type { OpenImage } from "../nbd/images.ts";
+import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import type { Transfer } from "./transfer.ts";
 
 /** The granularity of QEMU's bitmaps. With a coarser one, a write would excuse the damage beside it. */

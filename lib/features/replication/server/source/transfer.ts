@@ -5,17 +5,11 @@ import { delay } from "../../../../std/delay.ts";
 import { Mutex } from "../../../../std/mutex.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { nextRequestBytes, REQUEST_MIN_BYTES } from "../../model/line_speed.ts";
-import {
-  BODY_MAX_BYTES,
-  differences,
-  inBatches,
-  isAllZero,
-  type Piece,
-  takePiece,
-} from "../../model/pieces.ts";
+import { BODY_MAX_BYTES, differences, inBatches, type Piece, takePiece } from "../../model/pieces.ts";
+import { isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { StateDigests } from "../../model/points.ts";
 import { Digests, Extents } from "../../schema/protocol.ts";
-import type { OpenImage } from "../nbd/images.ts";
+import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import { compressChunk } from "../remotes/compression.ts";
 import type { Link, Payload } from "../remotes/link.ts";
 import { Throttle } from "../remotes/throttle.ts";

@@ -23,7 +23,7 @@ import {
 import { type Begun, Done } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { readTracking, UNTRACKED, writeTracking } from "../common/tracking.ts";
-import type { OpenImage } from "../nbd/images.ts";
+import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import { type CaptureRequest, type DiskChanges, whileReadable } from "./capture.ts";
 import { Scan } from "./scan.ts";
 import type { Transfer } from "./transfer.ts";

@@ -2,7 +2,7 @@
 import type { Content } from "../../../../storage/content.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
 import { differences } from "../../model/pieces.ts";
-import type { Images } from "../nbd/images.ts";
+import type { Images } from "../../../../storage/nbd/images.ts";
 
 const WINDOW_BYTES = 16 * 2 ** 30;
 

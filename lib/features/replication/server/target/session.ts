@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../../model/error.ts";
 import type * as z from "../../../../wire/zod.ts";
-import { BATCH_BYTES, BLOCK_BYTES, type Frame, parseFrames, type Range } from "../../model/pieces.ts";
+import { BATCH_BYTES } from "../../model/pieces.ts";
+import { BLOCK_BYTES, type Range } from "../../../../model/storage/disk_ranges.ts";
+import { type Frame, parseFrames } from "../../../../model/storage/disk_frames.ts";
 import { hasOwnLayer, type ReplicaDisk } from "../../model/points.ts";
 import type { Bases, Begin, Extents } from "../../schema/protocol.ts";
-import { ImageIoError } from "../nbd/client.ts";
-import type { OpenImage } from "../nbd/images.ts";
+import { ImageIoError } from "../../../../storage/nbd/client.ts";
+import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import { requireOpenPool, type Site } from "../common/site.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import type { Manifest, ReplicaStore } from "./store.ts";

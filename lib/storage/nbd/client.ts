@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The part of the NBD protocol that qemu-nbd needs (NetworkBlockDevice/nbd, doc/proto.md). */
-import { VirtxError } from "../../../../model/error.ts";
-import { concatBytes, writeAll } from "../../../../std/bytes.ts";
-import { Mutex } from "../../../../std/mutex.ts";
-import type { Range } from "../../model/pieces.ts";
+import { VirtxError } from "../../model/error.ts";
+import { concatBytes, writeAll } from "../../std/bytes.ts";
+import { Mutex } from "../../std/mutex.ts";
+import type { Range } from "../../model/storage/disk_ranges.ts";
 
 const OPTION_MAGIC = 0x49484156454f5054n;
 const REQUEST_MAGIC = 0x25609513;
@@ -28,7 +28,7 @@ type ChunkReader = (type: number, length: number) => Promise<void>;
 /** One connection, with one request at a time. Failures are VirtxErrors. */
 export class NbdClient implements Disposable {
   readonly #connection: Deno.Conn;
-  readonly #turn = new Mutex();
+  readonly #lock = new Mutex();
   readonly #contexts = new Map<string, number>();
   #bytes = 0;
   #isClosed = false;
@@ -145,7 +145,7 @@ export class NbdClient implements Disposable {
 
   /** After a failure the stream is out of step, so the connection ends. */
   async #exchange<T>(talk: () => Promise<T>): Promise<T> {
-    using _turn = await this.#turn.lock();
+    using _lock = await this.#lock.lock();
     const timer = setTimeout(() => this[Symbol.dispose](), ANSWER_MS);
     try {
       return await talk();

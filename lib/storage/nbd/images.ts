@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../../../model/error.ts";
-import { DISK_MAX_MIB } from "../../../../model/limits.ts";
-import { FilePrograms, theOther } from "../../../../posix/file_programs.ts";
-import { unlessMissing } from "../../../../posix/unless_missing.ts";
-import { awaitedLater } from "../../../../std/background.ts";
-import { settlesWithin } from "../../../../std/timeout.ts";
-import type { Content } from "../../../../storage/content.ts";
-import { addBlocks, type Range } from "../../model/pieces.ts";
+import { VirtxError } from "../../model/error.ts";
+import { DISK_MAX_MIB } from "../../model/limits.ts";
+import { FilePrograms, theOther } from "../../posix/file_programs.ts";
+import { unlessMissing } from "../../posix/unless_missing.ts";
+import { awaitedLater } from "../../std/background.ts";
+import { settlesWithin } from "../../std/timeout.ts";
+import type { Content } from "../content.ts";
+import { addBlocks, type Range } from "../../model/storage/disk_ranges.ts";
 import { NbdClient } from "./client.ts";
 
 const QEMU_NBD = "/usr/bin/qemu-nbd";
@@ -23,7 +23,7 @@ const READS_AS_ZERO = 2;
 /** A disk as a guest would see it. */
 export interface OpenImage extends AsyncDisposable, Pick<NbdClient, "bytes" | "read" | "write" | "flush"> {
   /** The whole blocks of a range that may have data. */
-  data(range: Range): Promise<Range[]>;
+  data(range: Range, blockBytes?: number): Promise<Range[]>;
 }
 
 export interface ImageUse {
@@ -66,9 +66,9 @@ export class Images {
       env: KEEPS_BUFFERS,
     }));
     let client: NbdClient | undefined;
-    const close = async (patienceMs: number): Promise<void> => {
+    const close = async (timeoutMs: number): Promise<void> => {
       client?.[Symbol.dispose]();
-      if (!await settlesWithin(patienceMs, ended)) this.#programs.stop(id);
+      if (!await settlesWithin(timeoutMs, ended)) this.#programs.stop(id);
       await unlessMissing(Deno.remove(socket));
     };
     try {
@@ -112,10 +112,10 @@ function imageOf(client: NbdClient, close: () => Promise<void>): OpenImage {
     read: (into, offset) => client.read(into, offset),
     write: (range, data) => client.write(range, data),
     flush: () => client.flush(),
-    async data(range) {
+    async data(range, blockBytes) {
       const blocks: Range[] = [];
       for await (const part of client.marked(ALLOCATION, range, (flags) => !(flags & READS_AS_ZERO))) {
-        addBlocks(blocks, part, bytes);
+        addBlocks(blocks, part, bytes, blockBytes);
       }
       return blocks;
     },

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Images } from "../../../../lib/features/replication/server/nbd/images.ts";
-import { must } from "../../../../scripts/command.ts";
-import { SharedStorage } from "../../../support/shared_storage.ts";
+import { Images } from "../../../lib/storage/nbd/images.ts";
+import { must } from "../../../scripts/command.ts";
+import { SharedStorage } from "../../support/shared_storage.ts";
 
 const MIB = 1 << 20;
 
