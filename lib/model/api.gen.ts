@@ -20,7 +20,7 @@ export interface BackupAdoption { readonly adopted: number }
 export interface BackupAdoptionOptions { readonly writer?: string | undefined; readonly vm?: string | undefined }
 export interface BackupCharged { readonly host: string }
 export interface BackupDisk { readonly path: string; readonly id?: string | undefined; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
-export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined; readonly snapshot?: string | undefined }
+export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined; readonly snapshot?: string | undefined; readonly asof?: number | undefined }
 export interface BackupFiles { readonly items: readonly GuestFile[]; readonly filesystems: readonly BackupFilesystem[] }
 export interface BackupFilesystem { readonly device: string; readonly type: string }
 export interface BackupJob { readonly selector: BackupJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly keep: BackupJobKeep; readonly enabled: boolean; readonly only?: readonly string[] | undefined; readonly pool: string; readonly bandwidth: number; readonly parallel: number; readonly maxhosts: number; readonly target: string; readonly allowstall?: boolean | undefined; readonly compress?: boolean | undefined; readonly fullevery?: number | undefined; readonly name: string; readonly since: number; readonly requested: number; readonly vms: number; readonly next: number }
@@ -42,7 +42,7 @@ export interface BackupLabels { readonly protected?: boolean | undefined; readon
 export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined; readonly next?: string | undefined }
 export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly compress?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
 export interface BackupRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly isolated?: boolean | undefined; readonly plan?: string | undefined; readonly name?: string | undefined; readonly host?: string | undefined; readonly nets?: readonly Net[] | undefined; readonly custom?: readonly CustomField[] | undefined; readonly start?: boolean | undefined }
-export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly problem: string }
+export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly lockdays?: number | undefined; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly lockeduntil?: number | undefined; readonly problem: string }
 export interface BackupTargetAdded { readonly created: boolean }
 export interface BackupTargetCheckOptions { readonly all?: boolean | undefined; readonly prune?: boolean | undefined }
 export interface BackupTargetChecked { readonly removed: number }
@@ -50,9 +50,9 @@ export interface BackupTargetKeep { readonly last?: number | undefined; readonly
 export interface BackupTargetList { readonly items: readonly BackupTarget[] }
 export interface BackupTargetObjectListAnswer { readonly items: readonly BackupTargetObjectListAnswerItem[] }
 export interface BackupTargetObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
-export interface BackupTargetOptions { readonly login: BackupTargetOptionsLogin; readonly settings?: BackupTargetSettings | undefined }
+export interface BackupTargetOptions { readonly login: BackupTargetOptionsLogin; readonly settings?: BackupTargetSettings | undefined; readonly asof?: number | undefined }
 export interface BackupTargetOptionsLogin { readonly url: string; readonly password: string; readonly user?: string | undefined; readonly key?: string | undefined; readonly trust?: string | undefined; readonly region?: string | undefined }
-export interface BackupTargetSettings { readonly keep?: BackupTargetSettingsKeep | undefined; readonly timezone?: string | undefined; readonly bandwidth?: number | undefined; readonly appendonly?: boolean | undefined; readonly verifydays?: number | undefined }
+export interface BackupTargetSettings { readonly keep?: BackupTargetSettingsKeep | undefined; readonly timezone?: string | undefined; readonly bandwidth?: number | undefined; readonly appendonly?: boolean | undefined; readonly verifydays?: number | undefined; readonly lockdays?: number | undefined }
 export interface BackupTargetSettingsKeep { readonly last?: number | undefined; readonly daily?: number | undefined; readonly weekly?: number | undefined; readonly monthly?: number | undefined; readonly yearly?: number | undefined }
 export interface BackupTest { readonly time: number; readonly passed: boolean; readonly seconds: number; readonly reason: string; readonly screenshot: boolean }
 export interface BackupTestOptions { readonly host?: string | undefined; readonly deadline?: number | undefined }
@@ -333,7 +333,7 @@ export interface NotifyTargetObjectListAnswerItem { readonly name: string; reado
 export interface NotifyTargetTested { readonly sender: string }
 export interface NotifyUpdate { readonly to?: readonly string[] | undefined; readonly from?: string | undefined; readonly password?: string | undefined; readonly ca?: string | undefined; readonly format?: "generic" | "slack" | "teams" | "discord" | "ntfy" | undefined; readonly severity?: "critical" | "warning" | "info" | undefined; readonly only?: readonly string[] | undefined; readonly except?: readonly string[] | undefined }
 export interface OffsiteBackup { readonly vm: string; readonly vmname: string; readonly name: string; readonly taken: number; readonly job: string; readonly size: number; readonly snapshot: string; readonly cluster?: string | undefined; readonly host?: string | undefined; readonly own?: boolean | undefined }
-export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[] }
+export interface OffsiteBackupList { readonly items: readonly OffsiteBackup[]; readonly asof?: number | undefined }
 export interface Oidc { readonly issuer: string; readonly keys: string; readonly client: string; readonly claim: string; readonly roles: OidcRoles; readonly groups?: readonly OidcGroup[] | undefined }
 export interface OidcClient { readonly issuer: string; readonly client: string; readonly claim?: string | undefined; readonly confidential?: boolean | undefined }
 export interface OidcDeviceAnswer { readonly device_code?: string | undefined; readonly user_code?: string | undefined; readonly verification_uri?: string | undefined; readonly verification_url?: string | undefined; readonly expires_in?: number | undefined; readonly interval?: number | undefined; readonly id_token?: string | undefined; readonly access_token?: string | undefined; readonly refresh_token?: string | undefined; readonly error?: string | undefined; readonly error_description?: string | undefined }
@@ -824,7 +824,7 @@ export interface Routes {
   "DELETE /backup-targets/{name}": { name: string; answer: unknown };
   "PUT /backup-targets/{name}/settings": { name: string; body: BackupTargetSettings; answer: unknown };
   "POST /backup-targets/{name}/check": { name: string; body?: BackupTargetCheckOptions; answer: unknown };
-  "GET /backup-targets/{name}/backups": { name: string; answer: OffsiteBackupList };
+  "GET /backup-targets/{name}/backups": { name: string; query?: { asof?: number | string }; answer: OffsiteBackupList };
   "DELETE /backup-targets/{name}/backups": { name: string; query: { vm: string; backup: string }; answer: unknown };
   "POST /backup-targets/{name}/adopt": { name: string; body: BackupAdoptionOptions; answer: BackupAdoption };
   "POST /vms/{uuid}/backups/upload": { uuid: string; body: BackupUploadOptions; answer: unknown };

@@ -35,6 +35,11 @@ export const PROBLEM_CODES = {
     msg`Correct its selector with [virtx backup job set], or disable or delete the job`,
   ],
   backup_late: ["warning", "Backup is overdue", msg`See [virtx operation list] for what holds it up`],
+  backup_lock_failed: [
+    "critical",
+    "Off-site backups may lose their lock",
+    msg`Fix the cause, then run [virtx backup target check]`,
+  ],
   backup_partial: [
     "warning",
     "Backup leaves out a file",
@@ -44,6 +49,11 @@ export const PROBLEM_CODES = {
     "warning",
     "Backups may be inconsistent",
     msg`Delete the suspect backups, or let them expire`,
+  ],
+  backup_target_deletions: [
+    "critical",
+    "Locked off-site backups were deleted",
+    msg`Find out who deleted them, replace the target's key, and fetch them as of the time before`,
   ],
   backup_target_failed: [
     "critical",

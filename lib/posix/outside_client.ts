@@ -15,10 +15,11 @@ const TRUSTED = [
  * itself, the runtime only knows public ones, and none if it was told to trust only those of the cluster.
  * @param url decides whether the client uses the proxy, also for redirects
  * @param ca another authority to trust, as PEM
+ * @param idleMax how many connections are kept for reuse. Only for idempotent requests
  */
-export async function outsideClient(url: string, ca?: string): Promise<Deno.HttpClient> {
+export async function outsideClient(url: string, ca?: string, idleMax: number = 0): Promise<Deno.HttpClient> {
   const proxy = proxyFor(new URL(url));
-  const options = { poolMaxIdlePerHost: 0, ...proxy !== undefined && { proxy: { url: proxy } } };
+  const options = { poolMaxIdlePerHost: idleMax, ...proxy !== undefined && { proxy: { url: proxy } } };
   return Deno.createHttpClient({ ...options, caCerts: await trustedAuthorities(ca) });
 }
 

@@ -26,7 +26,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/usr/sbin/sanlock,/usr/bin/qemu-io,/usr/bin/qemu-nbd,/usr/bin/ceph," +
   "/usr/bin/qemu-system-x86_64,/usr/bin/qemu-system-aarch64,/usr/libexec/qemu-kvm," + // mirror_probe.ts
   "/usr/sbin/bridge,/usr/sbin/dnsmasq,/usr/sbin/ip,/usr/sbin/nft,/usr/sbin/sysctl," +
-  "/usr/bin/firewall-cmd,/usr/bin/journalctl,/usr/bin/restic,/usr/bin/ssh," +
+  "/usr/bin/firewall-cmd,/usr/bin/journalctl,/usr/bin/rclone,/usr/bin/restic,/usr/bin/ssh," +
   "/usr/bin/systemctl,/proc/self/exe",
   "--unstable-net", // a listener with a new certificate takes over without a gap (SO_REUSEPORT)
   "--allow-env", // all of it, because finding a misspelt VIRTXD_ variable takes the list of all

@@ -33,7 +33,7 @@ Installed-Size: ${kiB}
 Depends: libc6, libgcc-s1
 Recommends: libvirt-daemon-system (>= 9), ${qemu}, qemu-utils, serf,
  ca-certificates, dnsmasq-base, iproute2, nftables, openssh-client, pci.ids, procps, python3-virt-firmware
-Suggests: guestfish, restic
+Suggests: guestfish, gocryptfs, rclone, restic
 Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
 `;
   const script = (action: string, commands: string) =>

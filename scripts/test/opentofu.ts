@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { must, run } from "../command.ts";
+import { run } from "../command.ts";
+import { condaProgram } from "./conda.ts";
 import { exists } from "../files.ts";
 import { ROOT } from "../paths.ts";
 
@@ -16,11 +17,7 @@ export async function canGetTofu(): Promise<boolean> {
 export async function tofuProgram(): Promise<string> {
   const chosen = Deno.env.get("VIRTX_TEST_TOFU");
   if (chosen) return chosen;
-  if (!await exists(`${PREFIX}/bin/tofu`)) {
-    const install = ["micromamba", "create", "-y", "-p", PREFIX, "-c", "conda-forge", `opentofu=${VERSION}`];
-    await must(install, { timeoutMs: 600_000 }).catch((cause) => {
-      throw new Error("Cannot install OpenTofu: install micromamba, or set VIRTX_TEST_TOFU", { cause });
-    });
-  }
-  return `${PREFIX}/bin/tofu`;
+  return await condaProgram("opentofu", VERSION, "tofu").catch((cause) => {
+    throw new Error("Cannot install OpenTofu: install micromamba, or set VIRTX_TEST_TOFU", { cause });
+  });
 }

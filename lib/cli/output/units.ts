@@ -92,6 +92,19 @@ export function countOf(text: string | undefined, what: string): number | undefi
   throw new VirtxError("invalid", `${what} must be a number, not ${JSON.stringify(text)}`);
 }
 
+/**
+ * The whole days that a flag gives, as in 30d, or undefined if it was not given. Only 0 needs no unit.
+ * @throws VirtxError invalid
+ */
+export function daysOf(text: string | undefined, what: string): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^(\d{1,6}d|0)$/.test(text)) return parseInt(text);
+  throw new VirtxError(
+    "invalid",
+    `${what} must be whole days such as 30d, or 0, not ${JSON.stringify(text)}`,
+  );
+}
+
 /** As {@link parseDuration}, for a flag that may be missing. */
 export function durationOf(text: string | undefined, what: string): number | undefined {
   return text === undefined ? undefined : parseDuration(text, what);

@@ -19,7 +19,7 @@ import { ID_FILE } from "../../storage/storage_id.ts";
 import { addBackupOperations } from "./routes/backups.ts";
 import { addBackupJobOperations } from "./routes/jobs.ts";
 import { addRestoreOperations } from "./routes/restores.ts";
-import { addBackupTargetOperations } from "./routes/targets.ts";
+import { addBackupTargetOperations, LOCKS_CAPABILITY } from "./routes/targets.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
@@ -37,6 +37,7 @@ export const backupsFeature: ServerFeature<BackupService> = {
     STREAMS_CAPABILITY,
     "backup_renames",
     "backup_folding",
+    LOCKS_CAPABILITY,
     PROTECTION_CAPABILITY,
   ],
   objectKinds: [
@@ -103,7 +104,14 @@ export const backupsFeature: ServerFeature<BackupService> = {
       requireEverywhere,
       skippedDisks: () => service.skippedDisks(),
     });
-    addBackupTargetOperations(endpoints, { ...objects, offsite, tracking, signer, catchUp });
+    addBackupTargetOperations(endpoints, {
+      ...objects,
+      offsite,
+      tracking,
+      signer,
+      catchUp,
+      requireEverywhere,
+    });
   },
 };
 

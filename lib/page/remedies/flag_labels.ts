@@ -11,6 +11,7 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--allow-stall", "Allow stalls"],
   ["--allow-weaker-firewall", "Allow a weaker firewall"],
   ["--apply", "Now, as far as possible"],
+  ["--as-of", "As of"],
   ["--boot-order", "Boot order"],
   ["--cdrom", "CD-ROM"],
   ["--class home", "Restart it only on its own host"],

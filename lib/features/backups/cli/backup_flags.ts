@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { parseUntil } from "../../../model/access/audit.ts";
+import { VirtxError } from "../../../model/error.ts";
 import type { Keep } from "../../../model/storage/retention.ts";
 import { retentionIn } from "../../../cli/changes/job_input.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -12,6 +14,15 @@ export function sharedSettings(
     ...retentionIn(input),
     bandwidth: bandwidthIn(input),
   };
+}
+
+/** The last millisecond of the day, minute or second that --as-of names. */
+export function asOfIn(input: Input): number | undefined {
+  const text = input.string("as-of");
+  if (text === undefined) return undefined;
+  const time = parseUntil(text, "Z");
+  if (time !== undefined) return time;
+  throw new VirtxError("invalid", "--as-of must be a date or time, such as 2027-01-31 or 2027-01-31T14:30");
 }
 
 /** In MiB/s. */

@@ -7,6 +7,7 @@ import type { OffsiteBackup } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { countByWriter, isWrittenBy, latestOffsite, writerText } from "../model/offsite_writers.ts";
+import { asOfIn } from "./backup_flags.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
 import type { Change } from "../../../cli/changes/change.ts";
 import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
@@ -84,7 +85,7 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
     title: `Fetching ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/backups/fetch", {
       uuid: vm.uuid,
-      body: { target, name: vm.backup, pool, snapshot: vm.snapshot },
+      body: { target, name: vm.backup, pool, snapshot: vm.snapshot, asof: asOfIn(input) },
     }),
     ...wording("fetch", vm.backup),
   }));
@@ -154,7 +155,15 @@ async function namedBackups(
   const writer = input.string("writer");
   const names = [...input.words("backup"), ...input.strings("backup")];
   const cluster = await context.cluster();
-  const { items: all } = await cluster.call("GET /backup-targets/{name}/backups", { name, timeoutMs });
+  const query = { asof: asOfIn(input) };
+  const { items: all, asof } = await cluster.call("GET /backup-targets/{name}/backups", {
+    name,
+    query,
+    timeoutMs,
+  });
+  if (asof !== query.asof) {
+    throw new VirtxError("unimplemented", "Cannot use --as-of until the host is upgraded");
+  }
   const items = all.filter((one) => writer === undefined || isWrittenBy(one, writer));
   if (writer !== undefined && items.length === 0) {
     const there = all.length > 0 ? `; it has ${countByWriter(all)}` : "";

@@ -2,10 +2,10 @@
 import { readAs } from "../../../client/read.ts";
 import { requestFor } from "../../../client/routes.ts";
 import { warningIn } from "../../../http/warning_text.ts";
-import type { BackupTargetSettings } from "../../../model/api.gen.ts";
+import type { BackupTarget, BackupTargetSettings } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { keepText } from "../../../model/storage/retention.ts";
-import { sharedSettings } from "./backup_flags.ts";
+import { asOfIn, sharedSettings } from "./backup_flags.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
 import { readPassword } from "../../../cli/changes/password_input.ts";
 import { confirm, readSecret } from "../../../cli/changes/prompt.ts";
@@ -15,7 +15,7 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { counted, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
-import { countOf } from "../../../cli/output/units.ts";
+import { countOf, daysOf } from "../../../cli/output/units.ts";
 import { eitherFlag } from "../../../cli/changes/either_flag.ts";
 
 /** `backup target add`. */
@@ -34,7 +34,7 @@ export async function add(context: Context, input: Input): Promise<ExitCode> {
   };
   const { body, headers } = await cluster.send("PUT /backup-targets/{name}", {
     name,
-    body: { login, settings },
+    body: { login, settings, asof: asOfIn(input) },
     timeoutMs: 400_000,
   });
   const { created } = readAs("BackupTargetAdded", body), warning = warningIn(headers);
@@ -49,7 +49,11 @@ export async function add(context: Context, input: Input): Promise<ExitCode> {
 /** `backup target set`. */
 export async function set({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
   const name = input.required("target");
-  await (await cluster()).call("PUT /backup-targets/{name}/settings", { name, body: settingsOf(input) });
+  await (await cluster()).call("PUT /backup-targets/{name}/settings", {
+    name,
+    body: settingsOf(input),
+    timeoutMs: 400_000,
+  });
   printer.done({ name }, `${name}: changed`);
   return ExitCode.ok;
 }
@@ -63,9 +67,15 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
       { heading: "URL", text: ({ url }) => url, minWidth: 20 },
       { heading: "KEEP", text: (target) => target.appendonly ? "append-only" : keepText(target) },
       { heading: "CHECKED", text: ({ checked }) => checked ? instant(checked) : "never" },
+      { heading: "LOCK", text: lockText, spare: 1 },
       { heading: "PROBLEM", text: ({ problem }) => problem || "-", minWidth: 10, wraps: true },
     ],
-    record: (target) => ({ ...target, checked: instantOrNull(target.checked) }),
+    record: (target) => ({
+      ...target,
+      checked: instantOrNull(target.checked),
+      lockdays: target.lockdays ?? 0,
+      lockeduntil: instantOrNull(target.lockeduntil ?? 0),
+    }),
   }, (await (await cluster()).call("GET /backup-targets")).items);
   return ExitCode.ok;
 }
@@ -103,7 +113,13 @@ function settingsOf(input: Input): BackupTargetSettings {
     ...sharedSettings(input),
     verifydays: countOf(input.string("verify-days"), "--verify-days"),
     appendonly: eitherFlag(input, "append-only", "no-append-only"),
+    lockdays: daysOf(input.string("lock"), "--lock"),
   };
+}
+
+function lockText({ lockdays, lockeduntil }: BackupTarget): string {
+  if (!lockdays) return "-";
+  return `${lockdays}d, ${lockeduntil ? `until ${instant(lockeduntil).slice(0, 10)}` : "unconfirmed"}`;
 }
 
 /** Twice, because a typo would only show after a disaster. */

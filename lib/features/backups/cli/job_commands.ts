@@ -24,6 +24,12 @@ const WRITER: Flag = {
   summary: "Only backups of this writer, as backup target backups shows it",
 };
 
+const AS_OF: Flag = {
+  name: "as-of",
+  value: "<time>",
+  summary: "Read an S3 bucket as it was then (UTC): 2027-01-31T14:30. Needs rclone",
+};
+
 const RETENTION = retentionFlags("backup");
 
 const TARGET_SETTINGS: readonly Flag[] = [
@@ -32,6 +38,11 @@ const TARGET_SETTINGS: readonly Flag[] = [
   { name: "verify-days", value: "<n>", summary: "Read all data back within n days (default: 30); 0: never" },
   { name: "append-only", summary: "Never delete or prune there" },
   { name: "no-append-only", summary: "Allow that again" },
+  {
+    name: "lock",
+    value: "<days>",
+    summary: "Keep backups under S3 Object Lock for so long: 30d; 0: no longer",
+  },
 ];
 
 const job = (name: "set" | "list" | "uncovered" | "remove"): Command["load"] => async () => ({
@@ -137,6 +148,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
         summary: "A CA certificate, or known_hosts for SFTP",
       },
       { name: "region", value: "<name>", summary: "The S3 region, if the server needs it" },
+      AS_OF,
       ...TARGET_SETTINGS,
     ],
     examples: [{
@@ -174,6 +186,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
     path: ["backup", "target", "backups"],
     summary: "List the backups in a target",
     arguments: [TARGET, { ...VM, optional: true }],
+    flags: [AS_OF],
     examples: [{ command: "virtx backup target backups far", summary: "Also those of a lost cluster" }],
     load: offsite("list"),
   },
@@ -188,6 +201,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       { name: "all", summary: "The latest backup of every VM" },
       { name: "backup", value: "<name>", summary: "This one instead of the latest" },
       WRITER,
+      AS_OF,
       POOL,
       ...WAIT_FLAGS,
     ],

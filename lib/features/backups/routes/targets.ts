@@ -4,24 +4,22 @@ import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
 import { BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
-import { fieldIssue, VirtxError } from "../../../model/error.ts";
+import { fieldIssue } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import type { BackupObjects } from "../server/objects.ts";
 import type { Offsite } from "../server/offsite.ts";
-import {
-  type StoredTarget,
-  StoredTargetSchema,
-  TargetLoginSchema,
-  TargetSettingsSchema,
-} from "../schema/targets.ts";
+import { StoredTargetSchema, TargetLoginSchema, TargetSettingsSchema } from "../schema/targets.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
-import { addObjectChange, addObjectEdit } from "../../../api/pipeline/object_change.ts";
+import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
+
+/** An older host would prune a target without extending its locks. */
+export const LOCKS_CAPABILITY = "backup_locks";
 
 interface OffsiteUseCases extends BackupObjects {
   readonly offsite: () => Promise<Offsite>;
@@ -31,13 +29,24 @@ const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 202
 const Settings = TargetSettingsSchema.extend(RETENTION_FIELDS).partial().strict().openapi(
   "BackupTargetSettings",
 );
-const AddSchema = z.strictObject({ login: TargetLoginSchema.strict(), settings: Settings.optional() })
+const AS_OF = "Reads a versioned S3 bucket as it was then, in UTC milliseconds. The host needs rclone";
+const TIME_MAX = Date.UTC(9_999, 0);
+const AsOf = z.int().min(1).max(TIME_MAX).openapi({ description: AS_OF }).optional();
+const AddSchema = z.strictObject({
+  login: TargetLoginSchema.strict(),
+  settings: Settings.optional(),
+  asof: AsOf,
+})
   .openapi("BackupTargetOptions");
 const AddedSchema = z.object({ created: flag("Whether the repository is new") }).openapi("BackupTargetAdded");
 const ListSchema = z.object({
   items: z.array(
     StoredTargetSchema.extend({
       checked: timestamp("When a check last passed"),
+      lockeduntil: timestamp(
+        "The earliest end of a needed object's lock, as last read back; 0: unknown or none",
+      )
+        .optional(),
       problem: text("Why its last maintenance failed, or empty"),
     }).openapi("BackupTarget"),
   ),
@@ -57,6 +66,7 @@ const BackupsSchema = z.object({
       own: flag("Whether this cluster wrote or adopted it. It deletes no others").optional(),
     }).openapi("OffsiteBackup"),
   ),
+  asof: timestamp("As in the request. Older hosts ignore it there, and leave it out here").optional(),
 }).openapi("OffsiteBackupList");
 const CheckSchema = z.strictObject({
   all: flag("Read all data, not only the day's part").default(false),
@@ -78,6 +88,7 @@ const FetchSchema = z.strictObject({
   ...transfer,
   pool: text("The path of a file pool").default(SHARED_ROOT),
   snapshot: text("restic's ID, if several clusters wrote a backup of that name").min(8).optional(),
+  asof: AsOf,
 }).openapi("BackupFetchOptions");
 const TransferSchema = z.object({
   snapshot: text("restic's ID"),
@@ -87,10 +98,11 @@ const TransferSchema = z.object({
 /** Operations on off-site targets. Any host runs restic, and the host with the CA stores credentials. */
 export function addBackupTargetOperations(
   endpoints: Endpoints,
-  { offsite, backupTargets, tracking, signer: at, catchUp }: OffsiteUseCases & {
+  { offsite, backupTargets, tracking, signer: at, catchUp, requireEverywhere }: OffsiteUseCases & {
     readonly tracking: Tracking;
     readonly signer: () => string | undefined;
     readonly catchUp: () => Promise<void>;
+    readonly requireEverywhere: (capability: string, what: string) => void;
   },
 ): void {
   const path = "/backup-targets/{name}", targets = async () => (await offsite()).targets;
@@ -135,25 +147,32 @@ export function addBackupTargetOperations(
     catchUp,
     kind: backupTargets.kind,
     current: ({ name }) => backupTargets.of(name),
-  }, async ({ name, body: { login, settings = {} } }, mode, user) => {
-    const { created, warning } = await (await targets()).add(checked(name), login, settings, user, mode);
+  }, async ({ name, body: { login, settings = {}, asof: asOf } }, mode, user) => {
+    if (settings.lockdays) requireEverywhere(LOCKS_CAPABILITY, "lock a backup target");
+    const { created, warning } = await (await targets()).add(checked(name), login, settings, user, {
+      ...mode,
+      asOf,
+    });
     return addWarning(respondJson(200, { created }), warning);
   });
 
-  addObjectEdit(endpoints, {
-    objects: backupTargets,
-    nameIn: ({ name }) => name,
+  addObjectChange(endpoints, {
+    kind: backupTargets.kind,
     id: "BackupTargetSet",
     tag: "Backups",
     method: "put",
     path: `${path}/settings`,
     summary: "Change the retention and limits of an off-site target",
-    description: "Omitted fields keep their values, also within keep.",
+    description:
+      "Omitted fields keep their values, also within keep. A lock needs a bucket whose default retention is at least as long, in compliance mode.",
     body: { schema: Settings, example: { keep: { daily: 30 } } },
-    failures: ["not_found"],
-  }, (now, { name, body }) => {
-    if (now === undefined) throw new VirtxError("not_found", msg`There is no backup target "${name}"`);
-    return { ...now, ...body, keep: { ...now.keep, ...body.keep } } as StoredTarget;
+    failures: ["not_found", "conflict", "stale", "storage", "unavailable", "timeout"],
+  }, async ({ name, body }, mode) => {
+    if (body.lockdays) requireEverywhere(LOCKS_CAPABILITY, "lock a backup target");
+    await endpoints.onStorage(
+      msg`change the backup targets`,
+      async () => (await targets()).set(name, body, mode),
+    );
   });
 
   addObjectChange(endpoints, {
@@ -194,10 +213,13 @@ export function addBackupTargetOperations(
       method: "get",
       path: `${path}/backups`,
       summary: "List the backups in an off-site target",
+      query: z.object({
+        asof: z.coerce.number().int().min(1).max(TIME_MAX).openapi({ description: AS_OF }).optional(),
+      }),
       answers: { 200: { description: "The oldest first", schema: BackupsSchema } },
     },
-    async ({ name, request }) =>
-      respondJson(200, { items: await (await offsite()).list(name, request.signal) }),
+    async ({ name, request, query: { asof } }) =>
+      respondJson(200, { items: await (await offsite()).list(name, request.signal, asof), asof }),
   );
 
   endpoints.add({
@@ -255,12 +277,14 @@ export function addBackupTargetOperations(
         "Copies what a pool lacks of the backup and its chain, and verifies it. The VM need not exist.",
       body: { schema: FetchSchema, example },
       answers: { 200: { description: "It can be restored like any backup", schema: TransferSchema } },
-      dryRun: async ({ uuid: vm, body }) => (await offsite()).fetch({ ...body, vm }, undefined, DRY_RUN),
+      dryRun: async ({ uuid: vm, body }) =>
+        (await offsite()).fetch({ ...body, vm, asOf: body.asof }, undefined, DRY_RUN),
     },
     (input) =>
       tracking.answer(input, {
         ...answering,
-        run: async (vm, control) => (await offsite()).fetch({ ...input.body, vm }, control),
+        run: async (vm, control) =>
+          (await offsite()).fetch({ ...input.body, vm, asOf: input.body.asof }, control),
       }),
   );
 }

@@ -10,7 +10,11 @@ export const TargetSettingsSchema = z.object({
   bandwidth: int32("Upload limit of each host in MiB/s; 0: unlimited", 1_000_000),
   appendonly: flag("Never delete anything but locks"),
   verifydays: int32("The daily checks read all data within this many days; 0: only metadata", 256),
+  lockdays: int32("Days for which S3 Object Lock keeps what is deleted; 0 or absent: no lock", 3_650)
+    .optional(),
 });
+type Settings = z.DataOf<typeof TargetSettingsSchema>;
+export type TargetSettings = { readonly [Field in keyof Settings]?: Settings[Field] | undefined };
 
 export const StoredTargetSchema = TargetSettingsSchema.extend({
   name: text("Its name"),

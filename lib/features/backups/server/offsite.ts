@@ -6,7 +6,7 @@ import type { BackupTransfer, OffsiteBackup } from "../../../model/api.gen.ts";
 import { type Backup, BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { isAhead } from "../../../model/storage/backup_order.ts";
 import type { Mode } from "../../../model/dry_run.ts";
-import { VirtxError } from "../../../model/error.ts";
+import { orFailure, VirtxError } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../../model/paths.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
@@ -34,7 +34,7 @@ import type { StoredTarget } from "../schema/targets.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { BackupsOptions } from "./backups.ts";
 import { withoutFolds } from "./folds.ts";
-import { type BackupServices, Targets } from "./targets.ts";
+import { type AsOf, type BackupServices, Targets } from "./targets.ts";
 import { parentsOf } from "../../../storage/backups/backup_manifest.ts";
 
 /** `uploading.<repository ID>` outlives an upload that was interrupted. */
@@ -64,7 +64,7 @@ type Options = Pick<BackupsOptions, "store" | "storage" | "work" | "vms" | "cloc
   readonly health?: Health | undefined;
 };
 
-interface Transfer {
+interface Transfer extends AsOf {
   readonly target: string;
   readonly vm: string;
   readonly name: string;
@@ -95,9 +95,9 @@ export class Offsite {
     return [...this.#running].filter((one) => one.vm === vm).map(({ name }) => name);
   }
 
-  async list(target: string, signal?: AbortSignal): Promise<readonly OffsiteBackup[]> {
+  async list(target: string, signal?: AbortSignal, asOf?: number): Promise<readonly OffsiteBackup[]> {
     return await onStorage(msg`Cannot list backup target "${target}"`, async () => {
-      const { backups, own } = await this.targets.snapshots(target, undefined, signal);
+      const { backups, own } = await this.targets.snapshots(target, undefined, signal, { asOf });
       return backups.map((one) => {
         const { paths: _paths, follows: _follows, ...backup } = one;
         return { ...backup, own: own.has(one) };
@@ -148,6 +148,8 @@ export class Offsite {
       }
       await this.#mark(place, UPLOADED + target.id);
       await store.removeState(place, UPLOADING + target.id);
+      const locked = await orFailure(this.targets.locks.pass(target, "new", signal));
+      if (locked instanceof VirtxError) control?.warn(msg`it may not be locked: ${locked.detail}`);
       return result;
     });
   }
@@ -208,7 +210,8 @@ export class Offsite {
           const replaced = local.find((one) => one.name === place.name && !one.damaged.includes(MANIFEST));
           await this.#staging.install(staged.name + path, place, replaced?.manifest.id, signal);
           await store.announceRename(pool);
-          await this.#mark(place, UPLOADED + target.id);
+          // The target may no longer have what it had earlier.
+          if (transfer.asOf === undefined) await this.#mark(place, UPLOADED + target.id);
         }
       }
       await store.removeState({ vm, pool, name }, EXPIRED);
@@ -235,7 +238,7 @@ export class Offsite {
       signal = alsoAbortedBy(control?.signal, work.closing);
     const where = msg`${safe(verb === "upload" ? "to" : "from")} target "${transfer.target}"`;
     const run = async (): Promise<BackupTransfer> => {
-      const { target, restic } = await this.targets.open(transfer.target, signal);
+      const { target, restic } = await this.targets.open(transfer.target, signal, transfer.asOf);
       return await task(target, restic, (await listSnapshots(restic, vm)).backups, signal);
     };
     this.#running.add(transfer);

@@ -4,7 +4,7 @@ import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
 import type { Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
-import { errorDetail, errorMessage, ignoring, VirtxError } from "../../../model/error.ts";
+import { errorDetail, errorMessage, ignoring, orFailure, VirtxError } from "../../../model/error.ts";
 import { countByWriter, isWrittenBy, writerOf } from "../model/offsite_writers.ts";
 import { TARGET_SECRET } from "../../../model/access/secret.ts";
 import { allWarnings, type MessageLike, msg, safe } from "../../../model/message.ts";
@@ -34,8 +34,11 @@ import {
   StoredTargetSchema,
   type TargetLogin,
   TargetLoginSchema,
+  type TargetSettings,
 } from "../schema/targets.ts";
 import type { Track } from "./plans.ts";
+import { resticAccess } from "./restic/login.ts";
+import { TargetLocks } from "./target_locks.ts";
 
 const DAY_MS = 86_400_000, RETRY_MS = 3_600_000, CONNECT_MS = 120_000;
 /** A host without restic's cache downloads every snapshot's record. */
@@ -78,6 +81,17 @@ export interface TargetsOptions extends BackupServices {
   readonly health?: Health | undefined;
 }
 
+/** With `asOf`, in UTC milliseconds, a repository is read as it was then. */
+export interface AsOf {
+  readonly asOf?: number | undefined;
+}
+
+interface ListedTarget extends StoredTarget {
+  readonly checked: number;
+  readonly lockeduntil: number;
+  readonly problem: string;
+}
+
 interface Maintenance {
   /** Read all data, not only the day's part. */
   readonly all: boolean;
@@ -87,6 +101,7 @@ interface Maintenance {
 
 /** The cluster's restic repositories: their credentials, checks and retention. */
 export class Targets {
+  readonly locks: TargetLocks;
   readonly #o: TargetsOptions;
   readonly #ownership: Ownership;
   readonly #reported = new Set<string>();
@@ -96,14 +111,16 @@ export class Targets {
   constructor(options: TargetsOptions) {
     this.#o = options;
     this.#ownership = new Ownership(options.store, options.identity);
+    this.locks = new TargetLocks({ ...options, loginOf: (target) => this.#loginOf(target) });
   }
 
-  async list(): Promise<readonly (StoredTarget & { readonly checked: number; readonly problem: string })[]> {
+  async list(): Promise<readonly ListedTarget[]> {
     const { backupTargets, slots } = this.#o;
     return await Promise.all(
       [...(await backupTargets.all()).values()].sort(byName).map(async (target) => {
         const { checked, error } = NoteSchema.parse((await slots.read(slotOf(target))).note);
-        return { ...target, checked, problem: error };
+        const lock = await this.locks.statusOf(target);
+        return { ...target, checked, lockeduntil: lock.until, problem: error || lock.error };
       }),
     );
   }
@@ -112,19 +129,24 @@ export class Targets {
   async add(
     name: string,
     login: TargetLogin,
-    settings: object,
+    settings: TargetSettings,
     by: string,
-    mode: Mode = {},
+    { asOf, ...mode }: Mode & AsOf = {},
   ): Promise<{ readonly created: boolean; readonly warning?: MessageLike | undefined }> {
     const { backupTargets, secrets: { service }, slots, clock } = this.#o;
     return await onStorage(msg`Cannot add backup target "${name}"`, async () => {
       if (!service) throw unsecured();
       const store = (mode: Mode) => service.set(TARGET_SECRET + name, {}, JSON.stringify(login), by, mode);
       await store({ isDryRun: true });
-      const restic = this.#restic(login, AbortSignal.timeout(CONNECT_MS)), all = await backupTargets.all();
+      resticAccess(login, ""); // no request is sent with a login that restic would not get
+      const signal = AbortSignal.timeout(CONNECT_MS);
+      const all = await backupTargets.all();
+      if (settings.lockdays) await this.locks.require(login, settings.lockdays, signal);
+      const restic = await this.#restic(login, signal, asOf);
       const found = await repositoryId(restic).catch((error) => {
-        if (!(error instanceof ResticError && error.why === "missing")) throw error;
+        if (!(error instanceof ResticError && error.why === "missing") || asOf !== undefined) throw error;
       });
+      if (!found) await this.locks.requireUnused(login, signal);
       // The cluster may have the only copy of the old password.
       if (all.has(name) && all.get(name)?.id !== found) {
         throw new VirtxError("conflict", msg`it exists with another repository; remove it first`);
@@ -140,18 +162,39 @@ export class Targets {
       if (slot) slot.note = { ...NoteSchema.parse({}), maintained: clock() };
       await backupTargets.change(
         name,
-        (now) => ({ ...DEFAULTS, ...now, ...settings, name, url: login.url, id }),
+        (now) => ({ ...DEFAULTS, ...now, ...settings, name, url: login.url, id }) as StoredTarget,
         mode,
       );
-      const others = found ? await this.#othersWarning(name) : undefined;
+      await this.locks.watch(await this.find(name));
+      const others = found ? await this.#othersWarning(name, asOf) : undefined;
       return { created: !found, warning: allWarnings([stored, others]) };
     });
   }
 
+  /** Changes settings. Omitted fields keep their values, also within `keep`. */
+  async set(name: string, settings: TargetSettings, mode: Mode = {}): Promise<void> {
+    const { backupTargets } = this.#o;
+    const { lockdays } = settings;
+    const known = lockdays ? await backupTargets.of(name) : undefined;
+    if (known && lockdays) {
+      await onStorage(
+        msg`Cannot lock backup target "${name}"`,
+        async () => this.locks.require(await this.#loginOf(known), lockdays, AbortSignal.timeout(CONNECT_MS)),
+      );
+    }
+    await backupTargets.change(name, (now) => {
+      if (now === undefined) throw new VirtxError("not_found", msg`There is no backup target "${name}"`);
+      return { ...now, ...settings, keep: { ...now.keep, ...settings.keep } } as StoredTarget;
+    }, mode);
+    if (known && !mode.isDryRun) await this.locks.watch({ ...known, lockdays });
+  }
+
   /** The target works by now, so a listing that fails is only a warning too. */
-  async #othersWarning(name: string): Promise<MessageLike | undefined> {
+  async #othersWarning(name: string, asOf: number | undefined): Promise<MessageLike | undefined> {
     try {
-      const { backups, own } = await this.snapshots(name, undefined, AbortSignal.timeout(CONNECT_MS));
+      const { backups, own } = await this.snapshots(name, undefined, AbortSignal.timeout(CONNECT_MS), {
+        asOf,
+      });
       const others = backups.filter((one) => !own.has(one));
       if (others.length === 0) return undefined;
       return msg`the repository has backups that are not this cluster's (${countByWriter(others)}); they
@@ -189,16 +232,22 @@ export class Targets {
   async open(
     name: string,
     signal?: AbortSignal,
+    asOf?: number,
   ): Promise<{ readonly target: StoredTarget; readonly restic: Restic }> {
-    const target = await this.find(name), { stored } = this.#o.secrets;
+    const target = await this.find(name);
+    return { target, restic: await this.#restic(await this.#loginOf(target), signal, asOf) };
+  }
+
+  async #loginOf({ name, url }: StoredTarget): Promise<TargetLogin> {
+    const { stored } = this.#o.secrets;
     if (!stored) throw unsecured();
     await stored.refresh();
     const secret = await stored.reveal((items) => items.find((item) => item.name === TARGET_SECRET + name));
     const login = TargetLoginSchema.safeParse(parseIfJson(secret?.value ?? "")).data;
-    if (login?.url !== target.url) {
+    if (login?.url !== url) {
       throw new VirtxError("conflict", msg`its credentials are missing; run [virtx backup target add] again`);
     }
-    return { target, restic: this.#restic(login, signal) };
+    return login;
   }
 
   async isInMaintenance(name: string): Promise<boolean> {
@@ -210,9 +259,9 @@ export class Targets {
     name: string,
     vm?: string,
     signal?: AbortSignal,
-    mode: Mode = {},
+    { asOf, ...mode }: Mode & AsOf = {},
   ): Promise<Snapshots & { readonly own: ReadonlySet<BackupSnapshot> }> {
-    const { target, restic } = await this.open(name, signal);
+    const { target, restic } = await this.open(name, signal, asOf);
     const listed = await listSnapshots(restic, vm);
     return { ...listed, own: await this.#ownership.own(target.id, listed.backups, mode) };
   }
@@ -262,7 +311,13 @@ export class Targets {
         const todo = msg`[virtx backup target adopt ${name} ${vm} --writer ${writerOf(first)}]`;
         throw new VirtxError("conflict", msg`it is not this cluster's; if its writer is gone, run ${todo}`);
       }
-      if (!mode.isDryRun) await forgetSnapshots(restic, ids, vm);
+      const young = await this.locks.snapshotsWithin(target, target.lockdays ?? 0, signal);
+      if (ids.some((id) => young.has(id))) {
+        throw new VirtxError("conflict", msg`it is locked for ${target.lockdays ?? 0} days from its upload`);
+      }
+      if (mode.isDryRun) return;
+      await forgetSnapshots(restic, ids, vm);
+      await this.locks.watch(target);
     });
   }
 
@@ -279,7 +334,11 @@ export class Targets {
       if (mode.isDryRun) return { removed: 0 };
       await using slot = await this.#o.slots.take(slotOf(target));
       if (!slot) throw new VirtxError("conflict", msg`a host is already checking or pruning it`);
-      return await this.#maintain(name, slot, wanted, signal);
+      const locked = await orFailure(this.locks.pass(target, "all", signal));
+      // Neither failure may keep the other part from running.
+      const result = await this.#maintain(name, slot, wanted, signal);
+      if (locked instanceof VirtxError) throw locked;
+      return result;
     });
   }
 
@@ -291,6 +350,7 @@ export class Targets {
       this.#reported.delete(name);
       health?.clear(`backup target ${name}`);
       health?.clear(`others in ${name}`);
+      this.locks.clearReports(name);
     }
     if (cached.size > 0 && !await unlessMissing(Deno.stat(RESTIC))) {
       const reason = msg`off-site backups need restic; ${safe(installCommand(["restic"]))}`;
@@ -299,11 +359,18 @@ export class Targets {
     health?.clear("restic");
     const isDue = ({ note, idleMs }: SlotState): boolean =>
       Math.abs(clock() - NoteSchema.parse(note).maintained) >= DAY_MS && idleMs >= RETRY_MS;
+    // The locks come first, because a check can take hours.
+    for (const [name, target] of cached) {
+      this.#reported.add(name);
+      await this.locks.passIfDue(target).catch((error) =>
+        logFailure(log, "warn", "cannot extend the locks of a backup target", error, { target: name })
+      );
+      await this.locks.report(target);
+    }
     for (const [name, target] of cached) {
       const state = await slots.read(slotOf(target));
       const { error, others } = NoteSchema.parse(state.note);
       const reason = msg`the maintenance of backup target "${name}" has failed: ${error}`;
-      this.#reported.add(name);
       if (error) {
         health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
       } else health?.clear(`backup target ${name}`);
@@ -378,8 +445,12 @@ export class Targets {
             .map(({ snapshot }) => snapshot),
           ...expiredSnapshots(backups.filter((one) => own.has(one)), keep, timezone),
         ];
+        const young = await this.locks.youngSnapshots(target, signal);
+        expired = expired.filter((snapshot) => !young.has(snapshot));
         await forgetSnapshots(restic, expired);
         await restic.run(["prune"]);
+        // Pruning writes new packs. A failure is a problem of its own.
+        await orFailure(this.locks.pass(target, "new", signal));
       }
       if (wanted.prune) note.maintained = clock();
       log.info("backup target checked", { target: name, removed: expired.length });
@@ -393,8 +464,12 @@ export class Targets {
     }
   }
 
-  #restic(login: TargetLogin, signal: AbortSignal | undefined): Restic {
-    return new Restic({ ...this.#o.restic, login, signal: alsoAbortedBy(signal, this.#o.closing) });
+  async #restic(login: TargetLogin, signal: AbortSignal | undefined, asOf?: number): Promise<Restic> {
+    const options = { ...this.#o.restic, login, signal: alsoAbortedBy(signal, this.#o.closing) };
+    if (asOf === undefined) return new Restic(options);
+    const located = await this.locks.loginForPast(login, signal);
+    // restic drops from its cache what the repository lacks, and uploads would lose their part of it.
+    return new Restic({ ...options, login: located, asOf, cache: `${options.cache}/as-of` });
   }
 }
 

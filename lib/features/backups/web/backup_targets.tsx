@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
+import { Field } from "../../../page/parts/forms.tsx";
 import { keepText } from "../../../model/storage/retention.ts";
-import { amount } from "../../../cli/output/human.ts";
+import { amount, counted } from "../../../cli/output/human.ts";
 import type { BackupTarget, BackupTargetSettings, OffsiteBackup } from "../../../model/api.gen.ts";
+import { parseUntil } from "../../../model/access/audit.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { writerOf, writerText } from "../model/offsite_writers.ts";
 import { ask } from "../../../page/live/api.ts";
@@ -19,13 +22,19 @@ import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { confirmed, dateText, reveal, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
 import { filePools } from "../../../page/objects/pools.tsx";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
-import { changed, invalid, NAME } from "../../../page/objects/values.ts";
+import { changed, countIn, invalid, NAME, parsed } from "../../../page/objects/values.ts";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
 import { useAbsence } from "../../../page/live/absences.ts";
 import { advised } from "../../../page/parts/advice.tsx";
 
 /** Each listing runs restic against the remote repository. */
 const OFFSITE_MS = 3_600_000;
+
+const AS_OF = {
+  label: "As of",
+  placeholder: "Now",
+  hint: "A time in UTC, such as 2027-01-31 14:30. It shows what was deleted since.",
+} as const;
 
 export const ADD_TARGET: Offer = {
   label: "Add backup target",
@@ -48,6 +57,13 @@ export function BackupTargets(): JSX.Element {
         columns={[
           ["Name", ({ name, url }) => twoLines(name, url)],
           ["Keeps", (target) => target.appendonly ? "Append-only" : capitalised(keepText(target))],
+          ["Lock", ({ lockdays, lockeduntil }) =>
+            lockdays
+              ? twoLines(
+                counted(lockdays, "day"),
+                lockeduntil ? `Until ${dateText(lockeduntil)}` : "Not confirmed",
+              )
+              : "None"],
           ["Last check", ({ checked, problem }) =>
             problem
               ? twoLines(<Badge tone="bad" text="Failed" />, advised(problem))
@@ -96,68 +112,92 @@ export function BackupTargets(): JSX.Element {
   );
 }
 
-function OffsiteBackups({ name: target, appendonly }: BackupTarget): JSX.Element {
+/** @throws ApiError for the field */
+function asOfIn(values: { readonly asof: string }): number | undefined {
+  return parsed(values, "asof", (text) => {
+    const time = parseUntil(text, "Z");
+    if (text !== "" && time === undefined) throw invalid("asof", "Must be a time such as 2027-01-31 14:30");
+    return time;
+  });
+}
+
+function asOfFlag(asof: number | undefined): readonly string[] {
+  return flags({ "as-of": asof === undefined ? undefined : new Date(asof).toISOString().slice(0, 19) });
+}
+
+function OffsiteBackups({ name: target, appendonly, url }: BackupTarget): JSX.Element {
+  const [time, setTime] = useState("");
+  const asof = parseUntil(time.trim(), "Z");
   const absence = useAbsence();
-  const { value, error } = useListed("GET /backup-targets/{name}/backups", { name: target }, OFFSITE_MS);
+  const { value, error } = useListed(
+    "GET /backup-targets/{name}/backups",
+    { name: target, query: { asof } },
+    OFFSITE_MS,
+  );
   return (
-    <List
-      title={`Backups in ${target}`}
-      rows={value?.items.map((one) => ({ ...one, vmname: cluster.vms.get(one.vm)?.name ?? one.vmname }))
-        .toReversed()}
-      error={error}
-      name={({ vmname, name }) => `${vmname} ${name}`}
-      id={({ snapshot }) => snapshot}
-      empty="No backups yet. Choose this target in a backup job."
-      columns={[
-        ["VM", ({ vm, vmname }) =>
-          twoLines(vmname, cluster.vms.has(vm) ? "" : `${absence(vm)}, ${vm.slice(0, 8)}`)],
-        ["Taken", ({ taken }) =>
-          dateText(taken)],
-        ["Size", ({ size }) => amount(size)],
-        ["Job", ({ job }) => job],
-        ["Writer", writerText],
-      ]}
-      rowActions={(backup) => [
-        {
-          label: "Fetch",
-          may: "admin",
-          run: () => fetchBackup(target, backup),
-        },
-        confirmed("Adopt", `the backups of writer ${writerOf(backup)}`, {
-          may: backup.own === false && "admin",
-          confirmWith: writerOf(backup),
-          skipsDryRun: true,
-          call: call("POST /backup-targets/{name}/adopt", {
-            name: target,
-            body: { writer: writerOf(backup) },
+    <>
+      {url.startsWith("s3:") && <Field {...AS_OF} value={time} set={setTime} />}
+      <List
+        title={`Backups in ${target}${asof === undefined ? "" : ` as of ${dateText(asof)}`}`}
+        rows={value?.items.map((one) => ({ ...one, vmname: cluster.vms.get(one.vm)?.name ?? one.vmname }))
+          .toReversed()}
+        error={error}
+        name={({ vmname, name }) => `${vmname} ${name}`}
+        id={({ snapshot }) => snapshot}
+        empty="No backups yet. Choose this target in a backup job."
+        columns={[
+          ["VM", ({ vm, vmname }) =>
+            twoLines(vmname, cluster.vms.has(vm) ? "" : `${absence(vm)}, ${vm.slice(0, 8)}`)],
+          ["Taken", ({ taken }) =>
+            dateText(taken)],
+          ["Size", ({ size }) =>
+            amount(size)],
+          ["Job", ({ job }) => job],
+          ["Writer", writerText],
+        ]}
+        rowActions={(backup) => [
+          {
+            label: "Fetch",
+            may: "admin",
+            run: () => fetchBackup(target, backup, asof),
+          },
+          confirmed("Adopt", `the backups of writer ${writerOf(backup)}`, {
+            may: asof === undefined && backup.own === false && "admin",
+            confirmWith: writerOf(backup),
+            skipsDryRun: true,
+            call: call("POST /backup-targets/{name}/adopt", {
+              name: target,
+              body: { writer: writerOf(backup) },
+            }),
+            words: ["backup", "target", "adopt", target, ...flags({ writer: writerOf(backup) })],
+            effects: [
+              `The retention of ${target} then deletes all of this writer's backups as they expire.`,
+              "Never adopt those of a cluster that still needs them.",
+            ],
+            done: "The backups were adopted.",
           }),
-          words: ["backup", "target", "adopt", target, ...flags({ writer: writerOf(backup) })],
-          effects: [
-            `The retention of ${target} then deletes all of this writer's backups as they expire.`,
-            "Never adopt those of a cluster that still needs them.",
-          ],
-          done: "The backups were adopted.",
-        }),
-        confirmed("Delete", `backup ${backup.name} of ${backup.vmname}`, {
-          may: !appendonly && backup.own !== false && "admin",
-          confirmWith: backup.vmname,
-          skipsDryRun: true,
-          call: call("DELETE /backup-targets/{name}/backups", {
-            name: target,
-            query: { vm: backup.vm, backup: backup.name },
+          confirmed("Delete", `backup ${backup.name} of ${backup.vmname}`, {
+            may: asof === undefined && !appendonly && backup.own !== false && "admin",
+            confirmWith: backup.vmname,
+            skipsDryRun: true,
+            call: call("DELETE /backup-targets/{name}/backups", {
+              name: target,
+              query: { vm: backup.vm, backup: backup.name },
+            }),
+            words: ["backup", "target", "forget", target, backup.vm, backup.name],
+            effects: [`The copy in ${target} is deleted permanently.`],
+            done: "The off-site backup was deleted.",
           }),
-          words: ["backup", "target", "forget", target, backup.vm, backup.name],
-          effects: [`The copy in ${target} is deleted permanently.`],
-          done: "The off-site backup was deleted.",
-        }),
-      ]}
-    />
+        ]}
+      />
+    </>
   );
 }
 
 async function fetchBackup(
   target: string,
   { vm, vmname, name, cluster, snapshot }: OffsiteBackup,
+  asof: number | undefined,
 ): Promise<void> {
   const options = await filePools();
   showForm({
@@ -169,7 +209,7 @@ async function fetchBackup(
     plan: ({ pool }) => ({
       call: call("POST /vms/{uuid}/backups/fetch", {
         uuid: vm,
-        body: { target, name, pool, snapshot: cluster ? snapshot : undefined },
+        body: { target, name, pool, snapshot: cluster ? snapshot : undefined, asof },
       }),
       words: [
         "backup",
@@ -178,6 +218,7 @@ async function fetchBackup(
         target,
         vm,
         ...flags({ backup: name, pool, writer: cluster && writerOf({ cluster }) || undefined }),
+        ...asOfFlag(asof),
       ],
       effects: ["The backup is downloaded and verified. Then you can restore it like any other."],
       done: `The backup of ${vmname} is now in the Backups tab.`,
@@ -216,6 +257,13 @@ function loginFields(url: string): readonly FieldSpec<typeof NO_LOGIN>[] {
   return fields.flatMap((field) => field ? { ...field, issue: `login.${field.key}` } : []);
 }
 
+const LOCK = {
+  key: "lockdays",
+  label: "Object Lock in days",
+  placeholder: "None",
+  hint: "The bucket needs a default retention of at least as long, in compliance mode.",
+} as const;
+
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /objects/backup-targets/{name}", { name: old }) : undefined;
   const target: BackupTargetSettings = read?.value.spec ?? {};
@@ -224,6 +272,8 @@ async function edit(old?: string): Promise<void> {
     ...retentionValues(target),
     name: old ?? "",
     appendonly: !!target.appendonly,
+    lockdays: String(target.lockdays || ""),
+    asof: "",
   };
   showForm({
     title: old ? `Edit target ${old}` : "Add an off-site target",
@@ -234,13 +284,18 @@ async function edit(old?: string): Promise<void> {
       ...old ? [] : [{ ...NAME, isHalf: false }, ...loginFields(url)],
       ...retentionFields().map((field) => ({ ...field, isAdvanced: !field.isSmall })),
       { key: "appendonly", label: "Append-only: never delete or prune there" },
+      ...String(read?.value.spec?.url ?? url).trim().startsWith("s3:")
+        ? [LOCK, ...old ? [] : [{ ...AS_OF, key: "asof", isAdvanced: true } as const]]
+        : [],
     ],
     plan(v): Plan {
       const edits = changed(before, v), shared = retentionChange(edits), { appendonly } = edits;
-      const { name, url, password } = v, settings = { ...shared.body, appendonly };
+      const lockdays = countIn(edits, "lockdays", 0);
+      const { name, url, password } = v, settings = { ...shared.body, appendonly, lockdays };
       const words = [
         ...shared.words,
         ...flags({ "append-only": appendonly, "no-append-only": appendonly === false }),
+        ...flags({ lock: lockdays === undefined ? undefined : `${lockdays}d` }),
       ];
       const kept = !v.appendonly && retentionEffect(v) || "All backups are kept.",
         done = `Target ${name} was saved.`;
@@ -252,9 +307,10 @@ async function edit(old?: string): Promise<void> {
       const [user, key, trust, region] = [v.user, v.key, v.trust, v.region].map((text) =>
         text.trim() || undefined
       );
+      const asof = asOfIn(v);
       const add = call("PUT /backup-targets/{name}", {
         name,
-        body: { login: { url, password, user, key, trust, region }, settings },
+        body: { login: { url, password, user, key, trust, region }, settings, asof },
       });
       const login = flags({
         user,
@@ -264,7 +320,7 @@ async function edit(old?: string): Promise<void> {
       });
       return {
         call: unlessTaken(add, name, async () => (await ask("GET /backup-targets")).items),
-        words: ["backup", "target", "add", name, url, ...login, ...words],
+        words: ["backup", "target", "add", name, url, ...login, ...asOfFlag(asof), ...words],
         effects: [
           "The restic repository is opened or created.",
           kept,

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { unescape } from "node:querystring";
 import { VirtxError } from "../../../../model/error.ts";
 import { safe } from "../../../../model/message.ts";
 import type { TargetLogin } from "../../schema/targets.ts";
@@ -11,6 +12,14 @@ export interface ResticAccess {
   readonly files: Readonly<Record<string, string>>;
   /** The file for ssh's errors. restic may exit before it has passed them on. */
   readonly log?: string;
+}
+
+/** A repository on an S3 server. */
+export interface S3Location {
+  readonly origin: string;
+  readonly bucket: string;
+  /** Empty, or with a slash at its end. */
+  readonly prefix: string;
 }
 
 const SFTP = /^sftp:(\w[\w.-]*)@(\w[\w.-]*):()\S/;
@@ -78,6 +87,15 @@ export function resticAccess(
     AWS_DEFAULT_REGION: region ?? "",
   };
   return { ...tls, env: { ...env, ...s3 } };
+}
+
+/** Splits a URL as restic does. @throws VirtxError invalid */
+export function s3Location(url: string): S3Location {
+  const server = url.startsWith("s3:http") ? URL.parse(url.slice("s3:".length)) : null;
+  if (server === null) refuse("only an S3 target has Object Lock and earlier versions");
+  const [bucket, ...folders] = unescape(server.pathname).split("/").filter(Boolean);
+  if (bucket === undefined) refuse("the URL names no bucket");
+  return { origin: server.origin, bucket, prefix: folders.map((folder) => `${folder}/`).join("") };
 }
 
 /** OpenSSH rejects a key with CRLF, or without the last newline. */

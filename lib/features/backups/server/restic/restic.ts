@@ -11,6 +11,7 @@ import { parseIfJson } from "../../../../std/json.ts";
 import { regularly } from "../../../../std/regularly.ts";
 import { settlesWithin } from "../../../../std/timeout.ts";
 import type { TargetLogin } from "../../schema/targets.ts";
+import { servePast } from "./past_repository.ts";
 import { resticAccess } from "./login.ts";
 
 export const RESTIC = "/usr/bin/restic";
@@ -18,6 +19,7 @@ export const RESTIC = "/usr/bin/restic";
 const STALL_MS = 900_000, STALL_BYTES = 256 << 10;
 /** How long it gets to remove its lock. */
 const GRACE_MS = 3_000;
+const PROXY_VARIABLES = ["http_proxy", "https_proxy", "no_proxy"] as const;
 const KEPT_LINES = 12, LINE_MAX = 300;
 
 const FULL = /no space left|quota ?exceeded|insufficient storage|storage ?full|minimum free/i;
@@ -54,6 +56,8 @@ export interface ResticOptions {
   readonly scratch: string;
   readonly signal: AbortSignal;
   readonly stallMs?: number;
+  /** Reads an S3 repository as it was then, in UTC milliseconds. */
+  readonly asOf?: number | undefined;
 }
 
 /** Runs restic(1) on one repository. The errors only give the reason. */
@@ -85,24 +89,25 @@ export class Restic {
   }
 
   async #run(args: readonly string[], onLine: (line: string) => void = () => {}): Promise<void> {
-    const { login, cache, scratch, signal, stallMs = STALL_MS } = this.#o;
-    const directory = `${scratch}/${crypto.randomUUID()}`, access = resticAccess(login, directory);
+    const { login, cache, scratch, signal, stallMs = STALL_MS, asOf } = this.#o;
+    const directory = `${scratch}/${crypto.randomUUID()}`;
     await using held = new AsyncDisposableStack();
     await Deno.mkdir(directory, { recursive: true, mode: 0o700 });
     held.defer(() => Deno.remove(directory, { recursive: true }));
+    const proxies = Object.fromEntries(PROXY_VARIABLES.map((name) => [name, proxyVariable(name) ?? ""]));
+    const past = asOf === undefined ? undefined : held.use(await servePast(login, asOf, directory, proxies));
+    const access = resticAccess(past?.login ?? login, directory);
     for (const [path, text] of Object.entries(access.files)) {
       await Deno.writeTextFile(path, text, { mode: 0o600 });
     }
     await Deno.mkdir(cache, { recursive: true, mode: 0o700 });
     const env: Record<string, string> = {
       ...access.env,
+      ...proxies,
       RESTIC_PROGRESS_FPS: "1",
       GOMAXPROCS: "4",
       TZ: "UTC",
     };
-    for (const name of ["http_proxy", "https_proxy", "no_proxy"] as const) {
-      env[name] = proxyVariable(name) ?? "";
-    }
     if (signal.aborted) throw reasonOf(signal);
     const tool = { path: RESTIC, from: "restic", answers: true, env };
     const child = spawnTool(tool, ["--cache-dir", cache, ...access.args, ...args]);
