@@ -4,8 +4,12 @@ import { timingSafeEqual } from "node:crypto";
 import * as z from "zod";
 import { Semaphore } from "../../../std/semaphore.ts";
 
-/** OWASP's recommendation. The memory is in KiB. */
-const COST = { memory: 19_456, passes: 2 } as const;
+/**
+ * The memory is in KiB. OWASP asks for 19 MiB, but only from 32 MiB does glibc always map a buffer by itself
+ * and unmap it again; see M_MMAP_THRESHOLD in mallopt(3). Smaller ones pile up, since they are aligned, and
+ * memalign(3) does not reuse a free chunk of the same size.
+ */
+const COST = { memory: 32_768, passes: 2 } as const;
 const SALT_BYTES = 16;
 const HASH_BITS = 256;
 
