@@ -53,11 +53,11 @@ export type OwnersOf = (user: Pick<User, "name" | "team">) => Owners;
 
 /** A team has its own files, and those that its members had before they joined. */
 export function ownersOf(
-  { teams = [], tokens }: Pick<AccessList, "teams" | "tokens">,
+  list: Pick<AccessList, "teams" | "tokens">,
   user: Pick<User, "name" | "team">,
 ): Owners {
-  const team = teams.find(({ name }) => name === user.team);
+  const team = list.teams?.find(({ name }) => name === user.team);
   if (team === undefined) return [user.name];
-  const members = tokens.filter((token) => token.team === team.name).map(userNameOf);
+  const members = list.tokens.filter((token) => token.team === team.name).map(userNameOf);
   return [ownerNameOf(team), ...new Set([user.name, ...members].filter((name) => name !== ""))];
 }

@@ -207,8 +207,7 @@ export function createApp(o: ApiOptions): Api {
       );
     return operation === undefined ? undefined : Object(operation);
   };
-  const owners: OwnersOf = (user) =>
-    ownersOf({ teams: o.access?.teams, tokens: o.access?.tokens ?? [] }, user);
+  const owners: OwnersOf = (user) => o.access ? ownersOf(o.access, user) : [user.name];
   const grants = new NetworkGrants({
     networks,
     storage,
@@ -268,6 +267,7 @@ export function createApp(o: ApiOptions): Api {
     endpoints,
     tracking,
     grants,
+    quotas: guard,
     ownersOf: owners,
     operationOf,
     batchRules: batches.ruleSources,

@@ -15,12 +15,14 @@ import type { Tracking } from "./pipeline/tracking.ts";
 import type { SchedulingUseCases } from "./routes/placement.ts";
 import type { Batches } from "./batches/batches.ts";
 import type { NetworkGrants } from "./pipeline/network_grants.ts";
+import type { TokenGuard } from "./pipeline/token_guard.ts";
 
 /** What a group of routes gets from the API. */
 export interface RouteContext {
   readonly endpoints: Endpoints;
   readonly tracking: Tracking;
   readonly grants: NetworkGrants;
+  readonly quotas: Pick<TokenGuard, "usageWith">;
   readonly ownersOf: OwnersOf;
   /** Reads an operation of any host. Undefined if that does not answer, or has forgotten it. */
   readonly operationOf: (id: string) => Promise<Partial<TrackedOperation> | undefined>;

@@ -68,6 +68,7 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /leases/{name}/break": CHANGE_MS,
   "POST /placement/plan": CHANGE_MS,
   "POST /placement/rebalancing": CHANGE_MS,
+  "POST /teams/{name}/plan": CHANGE_MS,
   "PUT /secrets/{name}": CHANGE_MS,
   "PUT /secrets/{name}/cloud-init": CHANGE_MS,
   "DELETE /secrets/{name}": CHANGE_MS,

@@ -45,6 +45,8 @@ export const HEADERS = {
   quota: "x-virtx-quota",
   /** On a forwarded request for a backup: the MiB that are left of its user's disk quota. */
   backupQuota: "x-virtx-backup-quota",
+  /** On a forwarded request for a new VM: the UUID under which its user's quota counts it. */
+  newVm: "x-virtx-new-vm",
   /** On a forwarded request: its user may only use the bridges that were granted. */
   grant: "x-virtx-grant",
   /** On a forwarded request: the addresses of its client, and of the hosts and proxies in between. */

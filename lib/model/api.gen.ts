@@ -182,6 +182,8 @@ export interface HaPolicyChange { readonly class?: "anywhere" | "home" | undefin
 export interface HaStatus { readonly freeze?: HaFreeze | undefined; readonly noleases?: string | undefined; readonly objection?: string | undefined; readonly deadafter?: number | undefined; readonly failover?: readonly HaFailover[] | undefined; readonly hosts: readonly HaHost[]; readonly vms: readonly HaVm[] }
 export interface HaVm { readonly uuid: string; readonly name: string; readonly since: number; readonly why: string; readonly next: string; readonly next_fields?: MessageFields | undefined; readonly nextin?: number | undefined; readonly state: string; readonly host: string; readonly desired: "running" | "stopped"; readonly policy: HaPolicy; readonly restarted?: HaVmRestarted | undefined }
 export interface HaVmRestarted { readonly at: number; readonly why: string }
+export interface HandOverOptions { readonly vms: readonly string[] }
+export interface HandOverPlan { readonly warnings: readonly string[] }
 export interface Health { readonly status: "ok"; readonly version: string }
 export interface Host { readonly uuid: string; readonly def: Hostdef; readonly cstate: HostState; readonly lockid: number; readonly resources: HostResources; readonly ts: number; readonly conditions: readonly HostCondition[]; readonly seen: number; readonly api: string; readonly storage?: string | undefined; readonly version?: string | undefined; readonly capabilities?: readonly string[] | undefined; readonly gone?: boolean | undefined; readonly signer?: boolean | undefined; readonly unsigned?: boolean | undefined; readonly runs?: "prototype" | "earlier" | undefined; readonly storageavailable?: number | undefined }
 export interface HostActivity { readonly guests: number; readonly operations: number; readonly unknown?: string | undefined }
@@ -947,6 +949,7 @@ export interface Routes {
   "GET /teams/{name}": { name: string; answer: Team };
   "PUT /teams/{name}": { name: string; body: TeamOptions; answer: unknown };
   "DELETE /teams/{name}": { name: string; answer: unknown };
+  "POST /teams/{name}/plan": { name: string; body: HandOverOptions; answer: HandOverPlan };
   "POST /users": { body: UserInviteOptions; answer: InvitedUser };
   "GET /users": { answer: UserAccountList };
   "GET /users/{name}": { name: string; answer: UserAccount };

@@ -80,7 +80,7 @@ export class Batches {
       const rising = inStartOrder(stage, ({ rule }) => rule);
       return isStop ? rising.toReversed() : rising;
     }).map((group) => group.map(({ index, rule }) => ({ index, delayMs: isStop ? 0 : rule.delayMs })));
-    // A disk quota allows one backup at a time, see RunningBackups.
+    // A disk quota allows one backup at a time, see ExclusiveClaim.
     const hasDiskQuota = sender.principal?.kind === "user" &&
       sender.principal.scope?.limits?.disk !== undefined;
     const isSerial = hasDiskQuota && batch.items.some(({ route = batch.route }) => route === BACKUP_ROUTE);

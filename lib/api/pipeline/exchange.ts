@@ -2,6 +2,7 @@
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
 import { HEADERS } from "../../http/headers.ts";
 import type { Principal } from "../../model/access/principal.ts";
+import { isUuid } from "../../model/uuid.ts";
 
 /** Why an operation should no longer be used. It stays for two releases: see api.md. */
 export interface Deprecation {
@@ -94,6 +95,8 @@ export interface Exchange extends Sender {
   edit?: { readonly before: unknown; readonly after: unknown; readonly vm?: string };
   /** Set by the first host; see {@link backupQuotaOf}. */
   backupQuotaMiB?: number;
+  /** Set by the first host; see {@link newVmOf}. */
+  newVm?: string;
   /** Whether the request changes nothing. */
   readsOnly: boolean;
   /** Whether the answer only ends when the client disconnects. */
@@ -126,6 +129,12 @@ export function hasGrant(exchange: Exchange): boolean {
 export function backupQuotaOf(exchange: Exchange): number | undefined {
   const forwarded = hostHeader(exchange, HEADERS.backupQuota);
   return exchange.backupQuotaMiB ?? (forwarded === null ? undefined : Number(forwarded) || 0);
+}
+
+/** Likewise, the UUID for a new VM, so that its quota does not count both the VM and its claim. */
+export function newVmOf(exchange: Exchange): string | undefined {
+  const uuid = exchange.newVm ?? hostHeader(exchange, HEADERS.newVm) ?? "";
+  return isUuid(uuid) ? uuid : undefined;
 }
 
 /** Returns a header that only other hosts may set. Null if the request comes from anybody else. */

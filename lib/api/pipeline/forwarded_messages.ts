@@ -9,7 +9,7 @@ import { BYTES_TYPE, JSON_TYPE, PNG_TYPE } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { formatUser } from "../../wire/principal.ts";
-import { backupQuotaOf, type Exchange, hasGrant, hasQuota, hostHeader } from "./exchange.ts";
+import { backupQuotaOf, type Exchange, hasGrant, hasQuota, hostHeader, newVmOf } from "./exchange.ts";
 
 /**
  * The headers that are forwarded. Tokens are not among them, so a false host cannot collect any: the header
@@ -52,6 +52,8 @@ export function forwardedHeaders(exchange: Exchange, operation?: string): Header
   if (hasGrant(exchange)) headers.set(HEADERS.grant, "1");
   const backupQuota = backupQuotaOf(exchange);
   if (backupQuota !== undefined) headers.set(HEADERS.backupQuota, String(backupQuota));
+  const newVm = newVmOf(exchange);
+  if (newVm !== undefined) headers.set(HEADERS.newVm, newVm);
   if (operation !== undefined) headers.set(HEADERS.operation, operation);
   for (const name of REQUEST_HEADERS) {
     const value = request.headers.get(name);

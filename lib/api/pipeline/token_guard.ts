@@ -68,6 +68,11 @@ export interface TokenGuardOptions
   readonly compat?: CompatVersion | null | undefined;
 }
 
+interface KnownVms {
+  vms(): Iterable<VmEntry>;
+  vm(uuid: string): VmEntry | undefined;
+}
+
 /** Whether a start or a migration asks for more memory than a host has, which endangers all its guests. */
 function ignoresMemory(body: unknown): boolean {
   const { ignore_memory, start } = Object(body) as Partial<VmBootOptions> & {
@@ -87,8 +92,13 @@ export class TokenGuard {
 
   constructor(options: TokenGuardOptions) {
     this.#o = options;
-    this.#limits = new TokenLimits({
-      vms: () => options.inventory.vms(),
+    this.#limits = this.#limitsFor(options.inventory);
+  }
+
+  #limitsFor(inventory: KnownVms): TokenLimits {
+    const options = this.#o;
+    return new TokenLimits({
+      vms: () => inventory.vms(),
       definitionOf: options.definitionOf,
       snapshotsOf: options.snapshotsOf,
       chargesBackups: options.chargesBackups,
@@ -102,17 +112,29 @@ export class TokenGuard {
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
       transferred: async (owners) => await this.#ask((data) => data.transferred(owners)) ?? new Map(),
       backupsMiB: async (scope) =>
-        await this.#ask((data) => data.backupsMiB(scope, (vm) => options.inventory.vm(vm))) ?? 0,
+        await this.#ask((data) => data.backupsMiB(scope, (vm) => inventory.vm(vm))) ?? 0,
       ownedDisks: async (scope) =>
-        await this.#ask((data) =>
-          data.disks((owner) => isInScope(options.inventory.vm(owner.vm) ?? owner, scope))
-        ) ?? [],
+        await this.#ask((data) => data.disks((owner) => isInScope(inventory.vm(owner.vm) ?? owner, scope))) ??
+          [],
     });
   }
 
   /** See {@link TokenLimits.usage}. */
   usage(holder: QuotaHolder, countsFiles: boolean): Promise<QuotaUse> {
     return this.#limits.usage(holder, countsFiles);
+  }
+
+  /**
+   * The usage of a quota if these entries replaced those of their VMs, such as with other tags.
+   * @returns also what {@link TokenLimits.unsized} does
+   */
+  async usageWith(
+    holder: QuotaHolder,
+    changed: readonly VmEntry[],
+  ): Promise<QuotaUse & { readonly unsized: readonly string[] }> {
+    const vms = new Map([...this.#o.inventory.vms(), ...changed].map((vm) => [vm.uuid, vm]));
+    const limits = this.#limitsFor({ vms: () => vms.values(), vm: (uuid) => vms.get(uuid) });
+    return { ...await limits.usage(holder, true), unsized: await limits.unsized(holder) };
   }
 
   /** Answers a request if its sender's scope allows it. @throws VirtxError denied, limit_exceeded */

@@ -17,19 +17,26 @@ import {
   isWritten,
   ownsStorage,
   vcpus,
+  type VmCreateOptions,
   type Vmdef,
   type VmUpdateOptions,
 } from "../../model/vm.ts";
 import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { Owners, OwnersOf } from "../../access/team_members.ts";
-import { readIdempotencyKey } from "../../http/preferences.ts";
-import { type Admitted, type Amounts, type Claim, QuotaClaims, type TeamClaims } from "./quota_claims.ts";
+import {
+  type Admitted,
+  type Amounts,
+  type Claim,
+  type ExclusiveClaim,
+  QuotaClaims,
+  type TeamClaims,
+} from "./quota_claims.ts";
 import type { Input, Operation, OperationHandler, Transfer } from "./operation.ts";
 import { type SnapshotReader, SnapshotSpace } from "./snapshot_space.ts";
 import { quotaExceeded } from "../../model/access/quota_error.ts";
 import { msg, safe } from "../../model/message.ts";
-import { RunningBackups } from "./running_backups.ts";
+import { idempotencyOf } from "./tracked_input.ts";
 
 /** How many definitions are read at a time. */
 const CONCURRENCY = 16;
@@ -104,7 +111,6 @@ export class TokenLimits {
   readonly #o: TokenLimitsOptions;
   readonly #claims: QuotaClaims;
   readonly #snapshots: SnapshotSpace;
-  readonly #runningBackups: RunningBackups;
   /** Their last measured size, by the limits of a scope. */
   readonly #backups = new WeakMap<VmAmounts, number>();
   /** An entry is replaced when the definition of its VM changes. */
@@ -115,9 +121,8 @@ export class TokenLimits {
 
   constructor(options: TokenLimitsOptions) {
     this.#o = options;
-    this.#claims = new QuotaClaims(options.teamClaims);
+    this.#claims = new QuotaClaims(options.teamClaims, options.isRunning);
     this.#snapshots = new SnapshotSpace(options.snapshotsOf);
-    this.#runningBackups = new RunningBackups(options.isRunning);
   }
 
   /**
@@ -148,6 +153,14 @@ export class TokenLimits {
     };
   }
 
+  /** The names of a holder's VMs with a disk whose size cannot be read now, and therefore does not count. */
+  async unsized({ scope = {} }: QuotaHolder): Promise<readonly string[]> {
+    if (scope.limits?.disk === undefined) return [];
+    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    const definitions = await this.#read(vms, true, scope.limits);
+    return [...definitions.values()].filter((def) => !this.#isSized(def)).map(({ name }) => name).sort();
+  }
+
   /**
    * Answers a request, unless that would exceed a limit of its user.
    * @throws VirtxError limit_exceeded; what reading definitions throws
@@ -168,9 +181,11 @@ export class TokenLimits {
     }
     const { exchange } = input;
     const admitting = (admit: (scope: LimitedScope) => Promise<Admitted>): Promise<Response> =>
-      this.#claims.answer(user, exchange, (claims) => admit({ ...scope, claims }));
-    const keyOf = (): string | undefined =>
-      exchange.readsOnly ? undefined : readIdempotencyKey(exchange.request.headers);
+      this.#claims.answer(user, exchange, (claims) => admit({ ...scope, claims }), backsUp);
+    const exclusive = (kind: ExclusiveClaim["kind"]): Omit<ExclusiveClaim, "leftMiB"> => {
+      const idempotency = idempotencyOf(input);
+      return { kind, request: idempotency && `${idempotency.key} ${idempotency.fingerprint}` };
+    };
     const moved = transfer?.(input) ?? {};
     if (scope.limits?.disk !== undefined) {
       if (snapshot && scope.ignoresSnapshots) {
@@ -194,16 +209,11 @@ export class TokenLimits {
           exchange.backupQuotaMiB = quotaMiB;
           return handler(input);
         };
-        if (user.team !== undefined) {
-          return admitting((scope) => this.#admitAlone(scope, { kind: "backup", key: keyOf() }, {}, backUp));
-        }
-        const holder = user.group === undefined ? `token ${user.name}` : `group ${user.group}`;
-        const leftMiB = (): Promise<number> => this.#requireSpace(this.#scopeOf(user), 1);
-        return this.#runningBackups.answer({ holder, vm: uuid, exchange, leftMiB }, backUp);
+        return admitting((scope) => this.#admitAlone(scope, exclusive("backup"), {}, backUp));
       }
       const store = (quotaMiB: number): Response | Promise<Response> => handler({ ...input, quotaMiB });
       if (moved.addsImage && user.team !== undefined) {
-        return admitting((scope) => this.#admitAlone(scope, { kind: "image", key: keyOf() }, moved, store));
+        return admitting((scope) => this.#admitAlone(scope, exclusive("image"), moved, store));
       }
       if (moved.upload || moved.addsImage) {
         const { path = "", bytes = 0 } = moved.upload ?? {};
@@ -234,7 +244,12 @@ export class TokenLimits {
         deletestorage: deletestorage || defined.isSuccessor === true,
         moved,
       });
-      return { claim: { kind: "vm", uuid, name: definition.name, after }, answer: () => handler(input) };
+      const isNew = uuid === "";
+      if (isNew) exchange.newVm ??= (Object(body) as Partial<VmCreateOptions>).uuid || crypto.randomUUID();
+      return {
+        claim: { kind: "vm", uuid: exchange.newVm ?? uuid, isNew, name: definition.name, after },
+        answer: () => handler(input),
+      };
     });
   }
 
@@ -248,22 +263,23 @@ export class TokenLimits {
     };
   }
 
-  /** Admits a team's backup or image, whose size is only known afterwards. @throws VirtxError conflict */
+  /** Admits a backup or an image, unless another is being written. @throws VirtxError conflict */
   async #admitAlone(
     scope: LimitedScope,
-    claim: Extract<Claim, { readonly kind: "backup" | "image" }>,
+    { kind, request }: Omit<ExclusiveClaim, "leftMiB">,
     moved: Transfer,
     answer: (leftMiB: number) => Response | Promise<Response>,
   ): Promise<Admitted> {
-    const { kind, key } = claim;
-    if (scope.claims.some((other) => other.kind === kind && (key === undefined || other.key !== key))) {
+    const running = scope.claims.filter((other): other is ExclusiveClaim => other.kind === kind);
+    if (running.some((other) => request === undefined || other.request !== request)) {
       throw new VirtxError(
         "conflict",
-        msg`Your team's last ${safe(kind)} is still being written, and a disk quota allows one at a time`,
+        msg`The last ${safe(kind)} is still running, and a disk quota allows one at a time`,
       );
     }
-    const leftMiB = await this.#requireSpace(scope, 1, moved);
-    return { claim, answer: () => answer(leftMiB) };
+    // A repeated request must not fail because its first one has taken the rest.
+    const leftMiB = running[0]?.leftMiB ?? await this.#requireSpace(scope, 1, moved);
+    return { claim: { kind, request, leftMiB }, answer: () => answer(leftMiB) };
   }
 
   /** Returns the MiB that a new snapshot takes. @throws VirtxError limit_exceeded */
@@ -316,7 +332,7 @@ export class TokenLimits {
     const has = new Map(definitions.entries().map(([vm, def]) => [vm.uuid, amountsOf(this.#isCounted, def)]));
     const total = (amounts: ReadonlyMap<string, Amounts>): number =>
       sum(amounts.values().map(({ disk }) => disk));
-    return total(withClaims(has, [...definitions.keys()], claims)) - total(has);
+    return total(withClaims(has, claims)) - total(has);
   }
 
   async #snapshotsOf(
@@ -403,7 +419,7 @@ export class TokenLimits {
           --apply`;
       throw new VirtxError("limit_exceeded", msg`This is not allowed: ${why}`);
     }
-    const others = withClaims(new Map(vms.map((vm) => [vm.uuid, has(vm)])), vms, scope.claims);
+    const others = withClaims(new Map(vms.map((vm) => [vm.uuid, has(vm)])), scope.claims);
     others.delete(uuid);
     // Detached disks, snapshots, backups, images and uploads keep their space, but never prevent a start.
     const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
@@ -451,6 +467,11 @@ export class TokenLimits {
     return { ...def, osdisk, disks };
   }
 
+  /** A size is 0 if it cannot be read now. */
+  #isSized(def: Vmdef): boolean {
+    return allDisks(def).filter(this.#isCounted).every(({ size }) => size > 0);
+  }
+
   async #read(
     vms: readonly VmEntry[],
     mayBeOld: boolean,
@@ -463,10 +484,7 @@ export class TokenLimits {
           await this.#o.definitionOf(vm);
         const definition = limits.disk === undefined ? told : await this.#measured(told);
         found.set(vm, definition);
-        // A size is 0 if it cannot be read now.
-        if (allDisks(definition).filter(this.#isCounted).every(({ size }) => size > 0)) {
-          this.#definitions.set(vm, definition);
-        }
+        if (this.#isSized(definition)) this.#definitions.set(vm, definition);
       } catch (error) {
         if (isNotFound(error)) return; // it was deleted in the meantime
         throw VirtxError.wrap(
@@ -522,16 +540,11 @@ function uncounted(what: string, remedy = ""): VirtxError {
   return new VirtxError("limit_exceeded", msg`This is not allowed: ${why}`);
 }
 
-/** What each VM has or is about to get, by its UUID. A new one that is not listed yet goes by its name. */
-function withClaims(
-  has: ReadonlyMap<string, Amounts>,
-  vms: readonly VmEntry[],
-  claims: readonly Claim[],
-): Map<string, Amounts> {
+/** What each VM has or is about to get, by its UUID. */
+function withClaims(has: ReadonlyMap<string, Amounts>, claims: readonly Claim[]): Map<string, Amounts> {
   const amounts = new Map(has);
-  for (const claim of claims.filter((claim) => claim.kind === "vm")) {
-    const vm = claim.uuid || (vms.find(({ name }) => name === claim.name)?.uuid ?? claim.name);
-    amounts.set(vm, largest(claim.after, amounts.get(vm) ?? NOTHING));
+  for (const { uuid, after } of claims.filter((claim) => claim.kind === "vm")) {
+    amounts.set(uuid, largest(after, amounts.get(uuid) ?? NOTHING));
   }
   return amounts;
 }

@@ -7,7 +7,7 @@ import type { Principal } from "../../model/access/principal.ts";
 import type { EditGuard } from "../../model/dry_run.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
 import { actionOf } from "./action.ts";
-import { backupQuotaOf, hasGrant, hasQuota, hostHeader } from "./exchange.ts";
+import { backupQuotaOf, hasGrant, hasQuota, hostHeader, newVmOf } from "./exchange.ts";
 import { editGuard, type GuardedKind, readIfMatch } from "./if_match.ts";
 import type { Input } from "./operation.ts";
 import type { Described } from "./purpose.ts";
@@ -19,6 +19,8 @@ export interface Ticket extends Described {
   readonly action?: string | undefined;
   /** The id that a forwarding host has chosen for the operation. */
   readonly wantedId: string | undefined;
+  /** The UUID under which a quota counts the VM that it creates. */
+  readonly newVm?: string | undefined;
   readonly preference: Preference;
   readonly idempotency: { readonly key: string; readonly fingerprint: string } | undefined;
   /** Puts the id of the operation into the answer. */
@@ -50,9 +52,8 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
 export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   { request, exchange, bytes, ...parsed }: Input<Query, Body>,
 ): TrackedInput<Query, Body> {
-  const { headers, method, url } = request;
+  const { headers, url } = request;
   const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
-  const key = exchange.readsOnly ? undefined : readIdempotencyKey(headers);
   const precondition = readIfMatch(headers);
   return {
     ...parsed,
@@ -69,11 +70,21 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
       summary: exchange.summary,
       request: { url },
       wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,
+      newVm: newVmOf(exchange),
       preference: readPreference(headers),
-      idempotency: key === undefined ? undefined : { key, fingerprint: fingerprintOf(method, url, bytes) },
+      idempotency: idempotencyOf({ request, exchange, bytes }),
       begun: (id) => void (exchange.tracked = id),
     },
   };
+}
+
+/** What a repetition of a change has in common with it. @throws VirtxError invalid */
+export function idempotencyOf(
+  { request, exchange, bytes }: Pick<Input<z.ZodObject, z.ZodType>, "request" | "exchange" | "bytes">,
+): Ticket["idempotency"] {
+  const { headers, method, url } = request;
+  const key = exchange.readsOnly ? undefined : readIdempotencyKey(headers);
+  return key === undefined ? undefined : { key, fingerprint: fingerprintOf(method, url, bytes) };
 }
 
 function fingerprintOf(method: string, url: string, body: Uint8Array): string {

@@ -71,7 +71,7 @@ export class Tracking {
     const refusal = change.needsStorage ? this.#storage.refusal() : undefined;
     if (refusal) throw VirtxError.wrap(refusal, msg`Cannot ${purpose}`);
     const { respondAsync, waitMs } = ticket.preference;
-    const vm = request.uuid === "" ? crypto.randomUUID() : request.uuid;
+    const vm = request.uuid === "" ? this.#newVmFor(ticket) : request.uuid;
     const id = this.#idFor(ticket);
     const run = this.#operations.run({
       id,
@@ -91,6 +91,10 @@ export class Tracking {
       answer,
       (reason) => msg`Cannot ${purpose} yet: ${reason}; operation ${run.operation.id} goes on when it does`,
     );
+  }
+
+  #newVmFor({ newVm }: Ticket): string {
+    return newVm !== undefined && this.#inventory.vm(newVm) === undefined ? newVm : crypto.randomUUID();
   }
 
   /**

@@ -102,3 +102,8 @@ export function matchesPattern(text: string, pattern: string): boolean {
   }
   return text.slice(end).endsWith(last);
 }
+
+/** Replaces the given parts of a scope. Limits are replaced one by one. */
+export function mergedScope(scope: VmScope | undefined, parts: VmScope): VmScope {
+  return { ...scope, ...parts, ...parts.limits && { limits: { ...scope?.limits, ...parts.limits } } };
+}

@@ -118,6 +118,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "PlacementRank",
       "PlacementPlan",
       "PlacementRebalancing",
+      "TeamHandOverPlan",
       "Login",
       "Enrol",
       "EnrolmentPrepare",

@@ -5,6 +5,7 @@ import type { StoredToken } from "../../../access/signed_list.ts";
 import { idOfToken } from "../../../access/token.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TOKENS } from "../../../model/access/kinds.ts";
+import { mergedScope } from "../../../model/access/vm_scope.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
@@ -223,11 +224,10 @@ export function updatedGrant(
     );
   }
   const kept = reset_scope || team !== undefined ? undefined : token.scope;
-  const limits = parts?.limits && { limits: { ...kept?.limits, ...parts.limits } };
   const grant = {
     role,
     expires: expires ?? token.expires,
-    scope: parts ? { ...kept, ...parts, ...limits } : kept,
+    scope: parts ? mergedScope(kept, parts) : kept,
     team,
   };
   const [issue] = TokenCreateOptionsSchema.safeParse({ name: token.name, ...grant }).error?.issues ?? [];

@@ -12,10 +12,8 @@ import { nameList } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { type ApiRequest, requestFor } from "../../../client/routes.ts";
 import { warningIn } from "../../../http/warning_text.ts";
-import { isInScope } from "../../../model/access/vm_scope.ts";
 import { VirtxError } from "../../../model/error.ts";
-import type { Vmdef } from "../../../model/vm.ts";
-import { handOverChange, quotaWarning } from "../model/hand_over.ts";
+import { handOverChange } from "../model/hand_over.ts";
 
 /** `vm hand-over`. All VMs are checked before the first is changed. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -30,7 +28,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   };
 
   const planned: { readonly uuid: string; readonly name: string; readonly request: ApiRequest }[] = [];
-  const gained: Vmdef[] = [];
   for (const vm of vms) {
     const { def } = await cluster.call("GET /vms/{uuid}", { uuid: vm.uuid });
     const body = handOverChange({ ...vm, customs: def.custom }, team, teams);
@@ -38,11 +35,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const warning = warningIn((await cluster.dryRun(request)).headers);
     warn(warning && `${vm.name}: ${warning}`);
     planned.push({ uuid: vm.uuid, name: vm.name, request });
-    if (!isInScope({ ...def, host: vm.host }, team.scope)) gained.push(def);
   }
-  if (team.scope.limits) {
-    warn(quotaWarning(await cluster.call("GET /quota", { query: { team: name } }), gained));
-  }
+  const body = { vms: vms.map(({ uuid }) => uuid) };
+  for (const text of (await cluster.call("POST /teams/{name}/plan", { name, body })).warnings) warn(text);
 
   if (input.flag("dry-run")) {
     const said = `would go to team ${name}`;

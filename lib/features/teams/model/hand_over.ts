@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Handing VMs to a team is a change of their tags. Its effects name all that goes with them. */
-import type { Quota, TagChange, Team } from "../../../model/api.gen.ts";
-import { LIMITED, matchesPattern, type VmScope } from "../../../model/access/vm_scope.ts";
+import type { TagChange, Team } from "../../../model/api.gen.ts";
+import { matchesPattern, type VmScope } from "../../../model/access/vm_scope.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { allDisks, isWritten, vcpus, type Vmdef } from "../../../model/vm.ts";
-import { listed } from "../../../std/listed.ts";
+import type { Vmdef } from "../../../model/vm.ts";
 
 /** A team always has a tag, which is `team=NAME` unless its scope has another. */
 export function withTeamTag(name: string, scope: VmScope): VmScope & Pick<Required<VmScope>, "custom"> {
@@ -30,24 +29,4 @@ export function handOverChange(
     teams.some(({ scope: { custom } }) => custom?.name === tag.name && custom.value === tag.value)
   );
   return { set, remove: former.map((tag) => tag.name) };
-}
-
-/** Warns if a team has no room for the VMs that it gains. An administrator may hand them over anyway. */
-export function quotaWarning({ name, limits, used }: Quota, gained: readonly Vmdef[]): string | undefined {
-  const total = (amountOf: (def: Vmdef) => number): number =>
-    gained.reduce((sum, def) => sum + amountOf(def), 0);
-  const added = {
-    vms: gained.length,
-    vcpus: total(({ cpudef }) => vcpus(cpudef)),
-    memory: total(({ memory }) => memory.total),
-    disk: total((def) => allDisks(def).filter(isWritten).reduce((sum, { size }) => sum + size, 0)),
-  };
-  const exceeded = (Object.keys(LIMITED) as (keyof typeof LIMITED)[]).flatMap((what) => {
-    const after = (used[what] ?? 0) + added[what];
-    return added[what] > 0 && after > (limits[what] ?? Infinity)
-      ? `${after} of ${limits[what]} ${LIMITED[what]}`
-      : [];
-  });
-  if (exceeded.length === 0) return undefined;
-  return `team "${name}" then has ${listed(exceeded)}; over its quota, it may be unable to start VMs`;
 }

@@ -7,7 +7,14 @@ import { invalidRequest } from "../../../http/body.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TEAMS } from "../../../model/access/kinds.ts";
 import { TeamName } from "../../../wire/tokens.ts";
-import { TeamListSchema, TeamOptionsSchema, TeamSchema } from "../schema/teams.ts";
+import {
+  HandOverOptionsSchema,
+  HandOverPlanSchema,
+  TeamListSchema,
+  TeamOptionsSchema,
+  TeamSchema,
+} from "../schema/teams.ts";
+import { planHandOver } from "../server/hand_over_plan.ts";
 import type { Teams } from "../server/teams.ts";
 
 const FAILURES = ["conflict", "unimplemented", "storage", "unavailable", "timeout"] as const;
@@ -39,6 +46,20 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     const { stored, team } = teams().get(name);
     return tagged(stored, team);
   });
+
+  endpoints.add({
+    ...common,
+    id: "TeamHandOverPlan",
+    method: "post",
+    path: "/teams/{name}/plan",
+    summary: "Find out whether more VMs fit into a team's quota",
+    description: "They count together, with their snapshots, backups and detached disks. " +
+      "VmTag hands a VM over, and its dry run has the other effects.",
+    body: { schema: HandOverOptionsSchema, example: { vms: [] } },
+    readsOnly: true,
+    answers: { 200: { description: "The plan", schema: HandOverPlanSchema } },
+    failures: ["not_found", "unimplemented", "storage", "unavailable", "unreachable", "timeout"],
+  }, async ({ name, body }) => respondJson(200, await planHandOver(api, teams().get(name).team, body.vms)));
 
   addObjectChange(endpoints, {
     ...change,

@@ -11,10 +11,16 @@ const StoredClaim = z.object({
   until: z.number(),
   operation: z.string().optional(),
   claim: z.discriminatedUnion("kind", [
-    z.object({ kind: z.literal("vm"), uuid: z.string(), name: z.string(), after: Amounts }),
+    z.object({
+      kind: z.literal("vm"),
+      uuid: z.string(),
+      isNew: z.boolean(),
+      name: z.string(),
+      after: Amounts,
+    }),
     z.object({ kind: z.literal("file"), path: z.string(), sizeMiB: z.number() }),
     z.object({ kind: z.literal("snapshot"), uuid: z.string(), sizeMiB: z.number() }),
-    z.object({ kind: z.enum(["backup", "image"]), key: z.string().optional() }),
+    z.object({ kind: z.enum(["backup", "image"]), request: z.string().optional(), leftMiB: z.number() }),
   ]),
 });
 export type StoredClaim = z.output<typeof StoredClaim>;

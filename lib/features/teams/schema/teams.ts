@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { flag, text, timestamp } from "../../../wire/fields.ts";
+import { flag, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import { TokenUpdateOptionsSchema } from "../../../wire/token_update.ts";
 import { TokenCreateOptionsSchema } from "../../../wire/tokens.ts";
 import * as z from "../../../wire/zod.ts";
@@ -28,3 +28,11 @@ export const TeamOptionsSchema = z.strictObject({
   reset_scope: flag("Remove the whole scope first").optional(),
 }).openapi("TeamOptions");
 export type TeamOptions = z.output<typeof TeamOptionsSchema>;
+
+export const HandOverOptionsSchema = z.strictObject({
+  vms: z.array(Uuid).max(10_000).openapi({ description: "The VMs that the team is to get" }),
+}).openapi("HandOverOptions");
+
+export const HandOverPlanSchema = z.object({
+  warnings: z.array(text("A limit that the team would exceed, or what cannot be measured")),
+}).openapi("HandOverPlan");

@@ -7,7 +7,7 @@
  * may go on in the background, and the other hosts hear of a changed VM a little later. So whoever checks
  * next asks the claim's operation whether it still counts.
  */
-import type { Admission, Admitted, ClaimingExchange } from "../../../api/pipeline/quota_claims.ts";
+import type { Admission, Admitted, Claim, ClaimingExchange } from "../../../api/pipeline/quota_claims.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { logFailure } from "../../../diagnostics/defect.ts";
 import { HEADERS } from "../../../http/headers.ts";
@@ -136,11 +136,12 @@ export class SharedClaims {
 
   /** Whether this host's inventory shows what an operation has made of a VM. */
   async #isListed(
-    { uuid: changed, name }: { readonly uuid: string; readonly name: string },
+    { uuid: claimed, isNew, name }: Extract<Claim, { readonly kind: "vm" }>,
     { vm = "", host = "", state }: Partial<TrackedOperation>,
   ): Promise<boolean> {
     const { inventory, definitionOf } = this.#o;
-    const uuid = changed || vm;
+    // A repeated request has the VM of the first one.
+    const uuid = isNew ? vm : claimed;
     if (uuid === "") return state !== "completed" || [...inventory.vms()].some((one) => one.name === name);
     try {
       const def = await definitionOf({ uuid, host: inventory.vm(uuid)?.host ?? host });

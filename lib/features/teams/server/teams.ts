@@ -8,7 +8,7 @@ import { newTokenId } from "../../../access/token.ts";
 import { logFailure } from "../../../diagnostics/defect.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import { TEAMS } from "../../../model/access/kinds.ts";
-import type { VmScope } from "../../../model/access/vm_scope.ts";
+import { mergedScope } from "../../../model/access/vm_scope.ts";
 import type { Team, TeamMember } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode, type SetMode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
@@ -67,7 +67,8 @@ export class Teams {
       if (!before && teams.length >= TEAMS_MAX) {
         throw new VirtxError("conflict", `there are already ${TEAMS_MAX} teams`);
       }
-      const scope = withTeamTag(name, changedScope(before?.scope, options));
+      const kept = options.reset_scope ? undefined : before?.scope;
+      const scope = withTeamTag(name, mergedScope(kept, options.scope ?? {}));
       const rival = teams.find((team) => team !== before && isSameData(team.scope.custom, scope.custom));
       if (rival) throw new VirtxError("conflict", `team "${rival.name}" already has that tag`);
       const team = guardedEdit(mode, TEAMS.name, before, () => ({ ...before ?? fresh, scope }));
@@ -105,9 +106,4 @@ export class Teams {
         .map(({ name, role }): TeamMember => ({ kind: "group", name, role })),
     ].sort(byName);
   }
-}
-
-function changedScope(before: VmScope | undefined, { scope: parts, reset_scope }: TeamOptions): VmScope {
-  const kept = reset_scope ? undefined : before;
-  return { ...kept, ...parts, ...parts?.limits && { limits: { ...kept?.limits, ...parts.limits } } };
 }

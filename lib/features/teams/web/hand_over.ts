@@ -1,16 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isInScope } from "../../../model/access/vm_scope.ts";
 import type { Team } from "../../../model/api.gen.ts";
 import { batchCall } from "../../../page/actions/bulk_forms.tsx";
 import { ask } from "../../../page/live/api.ts";
-import type { VmRow } from "../../../page/live/messages.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { parsed, uuidOf } from "../../../page/objects/values.ts";
 import { vmWords } from "../../../page/parts/command_line.tsx";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { linesOf } from "../../../page/parts/tags.tsx";
 import { VmsField } from "../../../page/widgets/vms.tsx";
-import { handOverChange, quotaWarning } from "../model/hand_over.ts";
+import { handOverChange } from "../model/hand_over.ts";
 
 /** Asks which VMs a team gets. The dry run shows what goes with them. */
 export function handOver(team: Team, teams: readonly Team[]): void {
@@ -28,9 +26,10 @@ export function handOver(team: Team, teams: readonly Team[]): void {
         done: `handed to team ${team.name}`,
         parallel: 8,
       });
+      const body = { vms: vms.map(({ uuid }) => uuid) };
       const check = async (signal: AbortSignal): Promise<readonly string[]> => [
         ...await tagging.check?.(signal) ?? [],
-        ...await quotaWarnings(team, vms, signal),
+        ...(await ask("POST /teams/{name}/plan", { name: team.name, body, signal })).warnings,
       ];
       return {
         call: { ...tagging, check },
@@ -40,19 +39,4 @@ export function handOver(team: Team, teams: readonly Team[]): void {
       };
     },
   });
-}
-
-async function quotaWarnings(
-  { name, scope }: Team,
-  vms: readonly VmRow[],
-  signal: AbortSignal,
-): Promise<readonly string[]> {
-  if (scope.limits === undefined) return [];
-  const gained = vms.filter((vm) => !isInScope({ ...vm, custom: vm.customs }, scope));
-  const read = await Array.fromAsync(gained, ({ uuid }) => ask("GET /vms/{uuid}", { uuid, signal }));
-  const warning = quotaWarning(
-    await ask("GET /quota", { query: { team: name }, signal }),
-    read.map(({ def }) => def),
-  );
-  return warning ? [warning] : [];
 }

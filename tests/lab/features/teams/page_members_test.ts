@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { Secret, TOTP } from "otpauth";
 import { DiskBus, DiskDevice } from "../../../../lib/model/enums.ts";
+import { within } from "../../../../scripts/lab/until.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { emptyIso } from "../../../support/imports/samples.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
@@ -62,10 +63,12 @@ Deno.test("an administrator makes a team, whose members share an ISO and one quo
     const iso = disk(path, { device: DiskDevice.cdrom, bus: DiskBus.sata });
     const create = ({ page }: PageJobs, name: string) => {
       const osdisk = diskAt(`/vms/ds/${name}.qcow2`, { size: 1 });
-      const body = JSON.stringify({ vmdef: { ...SMALL_VMDEF, name, osdisk, disks: [iso] } });
+      // They have one name, and the requests at virt1 are forwarded.
+      const vmdef = { ...SMALL_VMDEF, name: "twin", osdisk, disks: [iso] };
+      const body = JSON.stringify({ vmdef, host: lab.cluster.uuid(2) });
       return page.evaluate(async (body) => {
         const headers = { "content-type": "application/json" };
-        const response = await fetch("/vms", { method: "POST", headers, body });
+        const response = await fetch("/vms?duplicate_name=allow", { method: "POST", headers, body });
         return response.ok ? "created" : (await response.json()).code;
       }, body);
     };
@@ -87,13 +90,15 @@ Deno.test("an administrator makes a team, whose members share an ISO and one quo
     await root.shows("virtx quota --of-team blue", /4 of 3/);
   });
 
-  await step("removing a member closes that member's console, and no other", async () => {
+  await step("removing a member closes that member's console within 5 s, and no other", async () => {
     const uuid = await lab.uuidOf("gift");
     const ada = await openScreen(member(0).page, uuid);
     const bob = await openScreen(member(1).page, uuid);
     await admin.page.goto("/ui/access/users");
-    await admin.does("Delete bob");
-    await bob.closed();
+    await admin.press("Delete bob");
+    await admin.settled();
+    // The time includes the request, and virt2 has to learn of it from virt1.
+    await within(5_000, "the end of the console", Promise.all([admin.submit(), bob.closed()]));
     assert.ok(ada.isOpen());
   });
 });

@@ -59,7 +59,7 @@ async function site(limit: number) {
           return new Response(null, { status, headers: { "x-virtx-operation": name } });
         };
         const after = { vms: 1, vcpus: 1, memory: 1, disk: 1 };
-        return Promise.resolve({ claim: { kind: "vm", uuid: "", name, after }, answer });
+        return Promise.resolve({ claim: { kind: "vm", uuid: name, isNew: true, name, after }, answer });
       };
       return claims.answer("blue", { readsOnly, tracked: undefined }, admit);
     };

@@ -4,6 +4,7 @@ import { DiskBus, DiskDevice } from "../../../../lib/model/enums.ts";
 import { runInProcess } from "../../../support/cli_in_process.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { emptyIso } from "../../../support/imports/samples.ts";
+import { run } from "../../../support/run.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { teamScene } from "../../../support/team_scene.ts";
 import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
@@ -63,7 +64,11 @@ Deno.test("a team gives its members one scope, quota and set of images", async (
 
   await step("of members who ask at once for the last VM, one gets it, and a deletion frees it", async () => {
     const answers = await Promise.all(
-      [ada, bob, ada, bob].map((user, at) => user.send("POST /vms", defined(`rush${at}`))),
+      [ada, bob, ada, bob].map((user, at) =>
+        user.send("POST /vms?duplicate_name=allow", {
+          vmdef: { ...defined(`rush${at}`).vmdef, name: "rush" },
+        })
+      ),
     );
     assert.deepEqual(answers.map(({ status }) => status).sort(), [201, 403, 403, 403]);
     const uuid = JSON.parse(answers.find(({ status }) => status === 201)?.text ?? "");
@@ -101,18 +106,48 @@ Deno.test("a team gives its members one scope, quota and set of images", async (
     assert.deepEqual([await ada.images(), await old.images()], [["newer", "tools"], ["legacy"]]);
   });
 
+  await step("a member's backup counts for the team, and another member can delete it", async () => {
+    await run("qemu-io", "-c", "write -P 7 0 1M", host.root.at("ds/web.qcow2"));
+    await admin.does(`POST /vms/${web}/backups`);
+    assert.equal((await bob.does("GET /quota")).space.backups, undefined);
+    const { name } = await ada.does(`POST /vms/${web}/backups`, { full: true });
+    assert.equal((await bob.does("GET /quota")).space.backups, 2);
+    assert.equal((await eve.send(`DELETE /vms/${web}/backups?name=${name}`)).status, 403);
+    await bob.does(`DELETE /vms/${web}/backups?name=${name}`);
+    assert.equal((await ada.does("GET /quota")).space.backups, undefined);
+    await bob.does(`POST /vms/${web}/backups`, { full: true });
+  });
+
   await step("a hand-over says what goes with the VM, and its dry run changes nothing", async () => {
     await eve.does("POST /vms", defined("own"));
     await bob.does(`POST /vms/${web}/snapshots`, { name: "before" });
     const preview = await must("vm hand-over web --team green --dry-run");
-    for (const said of [/"blue" loses access/, /"green" gains access/, /existing snapshots/, /2 of 1 VMs/]) {
+    for (
+      const said of [/"blue" loses access/, /"green" gains access/, /backups and snapshots/, /2 of 1 VMs/]
+    ) {
       assert.match(preview, said);
     }
+    const both = await must("vm hand-over web db --team green --dry-run");
+    assert.match(both, /3 of 1 VMs/);
+    await must("team update green --max-disk 3MiB");
+    const [, predicted] = /(\d+) of 3 MiB/.exec(await must("vm hand-over web --team green --dry-run")) ?? [];
     await bob.does(`GET /vms/${web}`);
     await fails("vm hand-over web --team green", /--yes/);
     assert.match(await must("vm hand-over web --team green --yes"), /"green" gains access/);
     assert.equal((await bob.send(`GET /vms/${web}`)).status, 404);
+    const { used, space } = await eve.does("GET /quota");
+    assert.ok(space.snapshots > 0 && space.backups > 0, JSON.stringify(space));
+    assert.equal(used.disk, Number(predicted));
     await eve.does(`DELETE /vms/${web}`, { deletestorage: true });
+  });
+
+  await step("the plan of a hand-over names a VM whose disk cannot be measured", async () => {
+    const vms = [await admin.does("POST /vms", defined("lost"))];
+    await Deno.remove(host.root.at("ds/lost.qcow2"));
+    assert.match(
+      `${(await admin.does("POST /teams/blue/plan", { vms })).warnings}`,
+      /lost cannot be measured/,
+    );
   });
 
   await step("apply manages teams and accounts, and leaves its own export unchanged", async () => {
