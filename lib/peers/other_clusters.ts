@@ -62,11 +62,11 @@ export function fingerprintText(certificate: string): string {
 }
 
 /** Fetches the CA that an invitation names. @throws VirtxError conflict: the cluster has another */
-export async function findAuthority(address: string, fingerprint: string): Promise<string> {
+export async function fetchCa(address: string, fingerprint: string): Promise<string> {
   const at = parseAddress(address);
   const { certificates = [] } = at ? await readAuthorities(at, AbortSignal.timeout(CA_TIMEOUT_MS)) : {};
-  const authority = certificates.find((certificate) => fingerprintText(certificate) === fingerprint);
-  if (authority) return authority;
+  const ca = certificates.find((certificate) => fingerprintText(certificate) === fingerprint);
+  if (ca) return ca;
   throw new VirtxError("conflict", `The token was not issued by the cluster at ${address}`);
 }
 

@@ -50,6 +50,9 @@ export interface StoredCluster {
  * Reads the tables of a qcow2 image that virtxd has made (QEMU's docs/interop/qcow2.txt, "Cluster mapping").
  */
 export class Qcow2Reader {
+  /** Small ranges that follow each other mostly lie in one L2 table. */
+  #lastTable: { readonly index: number; readonly view: DataView } | undefined;
+
   private constructor(
     private readonly read: ReadRange,
     readonly clusterBytes: number,
@@ -68,7 +71,8 @@ export class Qcow2Reader {
     await inspectImage(files, file, "qcow2", () => true);
     const header = viewOf(await read(QCOW2_HEADER_BYTES, 0));
     if (header.getUint32(4) !== 3) throw unreadable();
-    const l1 = await readEntries(read, Number(header.getBigUint64(40)), header.getUint32(36));
+    const count = header.getUint32(36);
+    const l1 = entriesIn(viewOf(await read(count * ENTRY_BYTES, Number(header.getBigUint64(40)))), count);
     const tables = l1.map((entry) => Number(entry & OFFSET));
     const hasSubclusters = (header.getBigUint64(72) & EXTENDED_L2) !== 0n;
     const isZstd = (header.getBigUint64(72) & ZSTD) !== 0n;
@@ -87,9 +91,19 @@ export class Qcow2Reader {
 
   /** The entries of an L2 table. None if it lacks that table. */
   async entries(table: number): Promise<readonly bigint[]> {
+    const view = await this.#table(table);
+    return view ? entriesIn(view, this.clusterBytes / ENTRY_BYTES) : [];
+  }
+
+  async #table(index: number): Promise<DataView | undefined> {
     if (this.hasSubclusters) throw unreadable(); // only backups are read, and they have none
-    const at = this.tables[table];
-    return at ? await readEntries(this.read, at, this.clusterBytes / ENTRY_BYTES) : [];
+    const at = this.tables[index];
+    if (!at) return undefined;
+    if (this.#lastTable?.index === index) return this.#lastTable.view;
+    const view = viewOf(await this.read(this.clusterBytes, at));
+    if (view.byteLength < this.clusterBytes) throw unreadable();
+    this.#lastTable = { index, view };
+    return view;
   }
 
   /** Where an entry other than 0 points. Undefined if its cluster is all zero. */
@@ -111,7 +125,11 @@ export class Qcow2Reader {
     const perTable = clusterBytes / ENTRY_BYTES, span = perTable * clusterBytes;
     const runs: Run[] = [];
     for (let table = Math.floor(start / span); table * span < end; table++) {
-      for (const [index, entry] of (await this.entries(table)).entries()) {
+      const entries = await this.#table(table);
+      const first = Math.max(0, Math.floor((start - table * span) / clusterBytes));
+      const last = Math.min(perTable, Math.ceil((end - table * span) / clusterBytes));
+      for (let index = first; entries && index < last; index++) {
+        const entry = entries.getBigUint64(index * ENTRY_BYTES);
         const cluster = table * span + index * clusterBytes;
         const offset = Math.max(start, cluster), length = Math.min(end, cluster + clusterBytes) - offset;
         if (length <= 0 || entry === 0n) continue;
@@ -204,8 +222,7 @@ function add(runs: Run[], run: Run): void {
   else runs.push(run);
 }
 
-async function readEntries(read: ReadRange, at: number, count: number): Promise<readonly bigint[]> {
-  const table = viewOf(await read(count * ENTRY_BYTES, at));
+function entriesIn(table: DataView, count: number): readonly bigint[] {
   if (table.byteLength < count * ENTRY_BYTES) throw unreadable();
   return Array.from({ length: count }, (_, index) => table.getBigUint64(index * ENTRY_BYTES));
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extent } from "../../model/api.gen.ts";
 import { STATE_FILES } from "../../model/storage/backup.ts";
+import { totalBytes } from "../../model/storage/disk_ranges.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { OWN_DIRECTORY } from "../../model/paths.ts";
@@ -191,20 +192,21 @@ export class BackupContents {
     });
   }
 
-  /** Reads a range of a disk. Throws as BackupChains.chain. */
+  /** Reads ranges of a disk, one after the other. Throws as BackupChains.chain. */
   async bytes(
     backup: StoredBackup,
     path: string,
-    { offset, length }: Extent,
+    ...ranges: readonly Extent[]
   ): Promise<Uint8Array<ArrayBuffer>> {
+    const { tree: { files }, integrity } = this.#o;
     return await this.#readChain(backup, path, async (chain) => {
-      const bytes = new Uint8Array(length);
+      const bytes = new Uint8Array(totalBytes(ranges));
       for (const link of chain.toReversed()) {
-        await (await Qcow2Reader.open(this.#o.tree.files, link.file, this.#o.integrity.reader(link)))
-          .readInto(
-            bytes,
-            offset,
-          );
+        const reader = await Qcow2Reader.open(files, link.file, integrity.reader(link));
+        let at = 0;
+        for (const { offset, length } of ranges) {
+          await reader.readInto(bytes.subarray(at, at += length), offset);
+        }
       }
       return bytes;
     });

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The part of the NBD protocol that qemu-nbd needs (NetworkBlockDevice/nbd, doc/proto.md). */
 import { VirtxError } from "../../model/error.ts";
+import { msg, safe } from "../../model/message.ts";
 import { concatBytes, writeAll } from "../../std/bytes.ts";
 import { Mutex } from "../../std/mutex.ts";
 import type { Range } from "../../model/storage/disk_ranges.ts";
@@ -87,7 +88,9 @@ export class NbdClient implements Disposable {
         const payload = await this.#receive(length);
         if (payload.getUint32(0) === this.#contexts.get(context)) status = payload;
       });
-      if (status === undefined) throw new VirtxError("storage", `qemu-nbd does not report ${context}`);
+      if (status === undefined) {
+        throw new VirtxError("storage", msg`qemu-nbd does not report ${safe(context)}`);
+      }
       for (let at = 4; at < status.byteLength && offset < end; at += 8) {
         const length = Math.min(status.getUint32(at), end - offset);
         if (isWanted(status.getUint32(at + 4))) yield { offset, length };
@@ -106,7 +109,7 @@ export class NbdClient implements Disposable {
       const type = header.getUint32(12);
       const payload = await this.#receive(header.getUint32(16));
       if (type === OPTION_REPLY.ack) return;
-      if (type >= OPTION_REPLY.error) throw new VirtxError("storage", `qemu-nbd refuses option ${option}`);
+      if (type >= OPTION_REPLY.error) throw new VirtxError("storage", msg`qemu-nbd refuses option ${option}`);
       if (type === OPTION_REPLY.metaContext) {
         this.#contexts.set(new TextDecoder().decode(payload.buffer.slice(4)), payload.getUint32(0));
       } else if (type === OPTION_REPLY.info && payload.getUint16(0) === 0) {
@@ -126,7 +129,7 @@ export class NbdClient implements Disposable {
       if (data) await writeAll(this.#connection, data);
       return await this.#reply(readChunk);
     });
-    if (errno === ENOSPC) throw new VirtxError("no_space", "the pool is full");
+    if (errno === ENOSPC) throw new VirtxError("no_space", msg`the pool is full`);
     if (errno !== 0) throw new ImageIoError("storage", `an image cannot be read or written (errno ${errno})`);
   }
 
@@ -152,7 +155,7 @@ export class NbdClient implements Disposable {
     } catch (cause) {
       this[Symbol.dispose]();
       if (cause instanceof VirtxError) throw cause;
-      throw new VirtxError("storage", "qemu-nbd has ended, or does not answer", { cause });
+      throw new VirtxError("storage", msg`qemu-nbd has ended, or does not answer`, { cause });
     } finally {
       clearTimeout(timer);
     }
@@ -167,7 +170,7 @@ export class NbdClient implements Disposable {
   async #receiveInto(bytes: Uint8Array): Promise<void> {
     for (let at = 0; at < bytes.length;) {
       const count = await this.#connection.read(bytes.subarray(at));
-      if (count === null) throw new VirtxError("storage", "qemu-nbd has ended");
+      if (count === null) throw new VirtxError("storage", msg`qemu-nbd has ended`);
       at += count;
     }
   }

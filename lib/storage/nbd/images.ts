@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import { DISK_MAX_MIB } from "../../model/limits.ts";
+import { msg } from "../../model/message.ts";
 import { FilePrograms, theOther } from "../../posix/file_programs.ts";
 import { unlessMissing } from "../../posix/unless_missing.ts";
 import { awaitedLater } from "../../std/background.ts";
@@ -29,6 +30,8 @@ export interface OpenImage extends AsyncDisposable, Pick<NbdClient, "bytes" | "r
 export interface ImageUse {
   /** `peek` takes no locks, so a guest may have the files open. */
   readonly access: "peek" | "read" | "write";
+  /** Compresses what is written. That must be whole clusters of a qcow2 image, which hold no data yet. */
+  readonly compresses?: boolean;
 }
 
 /** Opens images through qemu-nbd. Each process ends with its only connection, and so with virtxd. */
@@ -43,7 +46,7 @@ export class Images {
   }
 
   /** Opens exactly the files of the content, whatever their headers name. @throws VirtxError storage */
-  async open(content: Content, { access }: ImageUse): Promise<OpenImage> {
+  async open(content: Content, { access, compresses }: ImageUse): Promise<OpenImage> {
     await (this.#isPrepared ??= this.#prepare());
     const id = crypto.randomUUID().slice(0, 13);
     const socket = `${this.#directory}/${id}`;
@@ -59,7 +62,11 @@ export class Images {
       args: [
         `--socket=${socket}`,
         ...access === "write" ? [] : ["--read-only"],
-        `json:${JSON.stringify(node)}`,
+        // Zeros have to free their clusters, so that these can be written again.
+        ...compresses ? ["--discard=unmap"] : [],
+        `json:${
+          JSON.stringify(compresses ? { driver: "compress", file: { ...node, discard: "unmap" } } : node)
+        }`,
       ],
       others: chain.map(({ file }) => file),
       limits: LIMITS,
@@ -77,7 +84,7 @@ export class Images {
     } catch (cause) {
       await close(1_000);
       const said = await settlesWithin(1_000, ended) ? (await ended).stderr.trim().split("\n")[0] : "";
-      throw new VirtxError("storage", said || "qemu-nbd does not start", { cause });
+      throw new VirtxError("storage", said || msg`qemu-nbd does not start`, { cause });
     }
     return imageOf(client, () => close(END_MS));
   }

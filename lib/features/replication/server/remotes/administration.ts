@@ -20,12 +20,7 @@ import { sha256 } from "../../../../std/sha256.ts";
 import { fenceSecret } from "./fences.ts";
 import { Link } from "./link.ts";
 import { changedSelections } from "./selections.ts";
-import {
-  apiAddressOf,
-  findAuthority,
-  fingerprintText,
-  isDigestOf,
-} from "../../../../peers/other_clusters.ts";
+import { apiAddressOf, fetchCa, fingerprintText, isDigestOf } from "../../../../peers/other_clusters.ts";
 import { keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
@@ -155,7 +150,7 @@ export class RemoteAdministration {
       cluster: credentials?.current.cluster,
     };
     if (isDryRun) return;
-    using link = new Link({ name, address, authorities: await findAuthority(address, token.slice(68)) });
+    using link = new Link({ name, address, authorities: await fetchCa(address, token.slice(68)) });
     const { id, authorities, hosts } = await link.call("/pair", request, Paired, {
       timeoutMs: 4 * QUESTION_MS,
     });
