@@ -40,6 +40,7 @@ export const CANCELLABLE: readonly string[] = [
   "BackupVerify",
   "BackupTest",
   "BackupFold",
+  "VaultPull",
   "VmTemplate",
   "VmSparsify",
   "SnapshotDelete",
@@ -70,6 +71,7 @@ const WITHOUT_VM: readonly string[] = [
   "ImageAdd",
   "ImportRun",
   "StorageWipe",
+  "VaultPull",
   "VmBatch",
 ];
 

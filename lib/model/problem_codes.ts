@@ -412,6 +412,21 @@ export const PROBLEM_CODES = {
     "Trash entry has an unexpected file",
     msg`Restore or remove the entry; see [virtx trash list]`,
   ],
+  vault_backups_suspect: [
+    "critical",
+    "Backups in the vault look like an attack",
+    msg`Check the source. If all is well, run [virtx vault accept]`,
+  ],
+  vault_pull_failed: [
+    "warning",
+    "Vault cannot pull backups",
+    msg`Fix the cause, then run [virtx vault pull]`,
+  ],
+  vault_source_silent: [
+    "critical",
+    "No backups arrive in the vault",
+    msg`Check the source and its backup jobs, then run [virtx vault pull]`,
+  ],
   vm_at_both_sites: [
     "critical",
     "VM exists at both sites",

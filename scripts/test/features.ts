@@ -5,7 +5,7 @@
  * the core, on which every such test depends.
  */
 const FEATURES: readonly RegExp[] = [
-  words("backups?|restic|guestfs|offsite|restore[ds]?|drills?"),
+  words("backups?|restic|guestfs|offsite|vaults?|restore[ds]?|drills?"),
   words("ceph|cephfs|rbd"),
   words("consoles?|screen|vnc"),
   words("docs|manual"),

@@ -7,6 +7,7 @@ import { FEW_AND_MANY, needsLab, scanIn, uncalledRoutes } from "../support/scali
 import { tracedCalls } from "../support/traced.ts";
 import { askAsHost } from "./support/secured_hosts.ts";
 import { TwoSites } from "./support/two_sites.ts";
+import { pairVault } from "./support/vault_sites.ts";
 
 const IMAGES = "/var/lib/libvirt/images";
 
@@ -31,6 +32,13 @@ const LINES: readonly (readonly [site: number, line: string, refusal?: RegExp])[
   [2, "remote fence a none --host virt1", /there is none/],
   [1, "replica delete web --yes"],
   [1, "remote delete b --yes"],
+  [1, "vm backup saved"],
+  [2, "vault pull berlin"],
+  [2, "vault update berlin --quota 1GiB"],
+  [1, "backup delete saved --all --yes"],
+  [2, "vault pull berlin"],
+  [2, "vault accept berlin --yes"],
+  [2, "vault delete berlin --yes"],
   [1, `storage adopt ${IMAGES} --host virt1 --yes`],
   [1, `storage adopt ${IMAGES} --host virt1 --undo --yes`],
 ];
@@ -38,7 +46,7 @@ const LINES: readonly (readonly [site: number, line: string, refusal?: RegExp])[
 /** These take or delete disks, as in the unit test. */
 const MAY_STAT = /^(vm switchover|replica (promote|failback)|storage adopt) /;
 
-Deno.test("the routes of replication and adoption do not scan the VMs of other hosts", async () => {
+Deno.test("the routes of replication, vaults and adoption do not scan the VMs of other hosts", async () => {
   const absentHosts: string[][] = [];
   await using sites = await TwoSites.up(2, {
     async beforeStart(host) {
@@ -66,12 +74,15 @@ Deno.test("the routes of replication and adoption do not scan the VMs of other h
     "virtx vm create -q --name web --memory 128MiB --firmware uefi --tpm --cpu-model maximum --disk size=1MiB";
   const uuid = (await desk.must(create)).trim();
   await desk.must(`mkdir -p ${IMAGES}; qemu-io -c 'write -P 1 0 64k' /vms/ds/web/disk0.qcow2`);
+  await desk.must("virtx vm create -q --name saved --memory 64MiB --disk size=1MiB");
+  await desk.must("qemu-io -c 'write -P 1 0 64k' /vms/ds/saved/disk0.qcow2");
   await desk.must("virtx vm start web && virtx vm kill web --yes");
 
   await count("pairing", async () => {
     await desk.must("virtx remote delete b --yes");
     await sites.desk(2).must("virtx remote delete a --yes");
     await desk.must((await sites.desk(2).must("virtx remote invite a")).trim().replace(" virt2 ", " b "));
+    await pairVault(sites);
   });
   for (const [site, line, refusal] of LINES) {
     await count(

@@ -152,6 +152,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   ...["add", "set", "upload", "backups", "fetch", "adopt", "check", "forget", "remove"].map((verb) =>
     `backup target ${verb}`
   ),
+  // features/backups/vault_test.ts
+  ...["add", "get", "update", "pull", "accept"].map((verb) => `vault ${verb}`),
   // features/replication/
   ...["invite", "add", "get", "update", "fence", "confirm-down", "delete"].map((verb) => `remote ${verb}`),
   ...["get", "sync", "verify", "test", "promote", "failback", "delete"].map((verb) => `replica ${verb}`),

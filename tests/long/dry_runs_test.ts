@@ -430,6 +430,15 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes(`DELETE /vms/${other}/ha`);
   });
 
+  await step("vaults", async () => {
+    const { answer: { token, address } } = await passes("POST /vaults/cellar/invitation", {});
+    await fails("POST /vaults/berlin", { token, address }, /its own vault/);
+    await fails("PUT /vaults/cellar", { quota: 1_024 }, /not_found/);
+    await fails("POST /vaults/cellar/pull", {}, /not_found/);
+    await fails("POST /vaults/cellar/accept", { vms: [nobody] }, /not_found/);
+    await passesOnce("DELETE /vaults/cellar", null, /not_found/);
+  });
+
   // features/replication/guards_test.ts has the dry runs that need a second cluster.
   await step("replication", async () => {
     const { answer: { token, address } } = await passes("POST /remotes/b/invitation", {});

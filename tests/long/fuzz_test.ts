@@ -40,7 +40,7 @@ function tamer(): (request: DrawnRequest) => DrawnRequest | undefined {
     // The host would ask the random issuer for its keys.
     if (operationId === "OidcSet" && !request.body?.includes('"keys":')) return undefined;
     // It would connect to the random address.
-    if (["RemoteAdd", "RemoteFenceSet", "ImportLoginSet"].includes(operationId)) return undefined;
+    if (["RemoteAdd", "RemoteFenceSet", "VaultAdd", "ImportLoginSet"].includes(operationId)) return undefined;
     let body = request.body?.replace(/"size":(\d+)/g, (whole, size) => {
       return Number(size) > LARGEST_DISK_MIB ? `"size":${LARGEST_DISK_MIB}` : whole;
     });

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { BACKUP_JOBS, BACKUP_TARGETS } from "../../lib/features/backups/server/objects.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "../../lib/features/backups/server/objects.ts";
 import { ClusterObjects } from "../../lib/registry/cluster_objects.ts";
 import { WorkSlots } from "../../lib/registry/work_slots.ts";
 import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
+import type { VaultHost } from "../../lib/features/backups/server/vault/site.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 
 /** Jobs and targets for a host without a CA. Its secrets stay in memory. */
@@ -31,4 +32,9 @@ export function backupServices({ tree, libc, root }: SharedStorage, host: string
       },
     },
   };
+}
+
+export function vaultHost({ tree, root }: SharedStorage, hostUuid: string): VaultHost {
+  const cluster = { member: () => undefined };
+  return { hostUuid, cluster, tree, vaults: new ClusterObjects(VAULTS, { tree }), sockets: `${root}/nbd` };
 }

@@ -85,6 +85,14 @@ vm backup web => 0.backup
 backup list web => 0.vmname=web 0.vmuuid
 backup verify web => 0.verified.length=2 0.unchecked.length=0 0.unrestorable.length=0
 backup update web $backup --description tested => 0.state=completed
+backup protect web --note clean => 0.vmname=web
+backup unprotect web => 0.vmname=web
+vault invite cellar --address 127.0.0.1:8080 => name=cellar command token
+vault list => 0.state=invited 0.role=vault 0.pulled=null
+vault get cellar => name=cellar
+vault vms cellar => length=0
+report => time vms.0.newest.status vms.0.immutable.status=none logins.0.second_factor
+vault delete cellar --yes => 0.name=cellar
 backup restore web $backup --dry-run => 0.dryrun=true
 backup restore web $backup --yes => 0.backup
 backup download web $dir/download => 0.disk 1.name
@@ -372,6 +380,13 @@ export const SCENE_CASES = {
   "import run --dry-run": { file: "unit/features/imports/plans_test.ts", checks: "0.method=copy" },
   "import list": { file: "unit/features/imports/plans_test.ts", checks: "1.step=reverted" },
   "storage update": { file: "lab/ceph_test.ts", checks: "0.verdict=ok" },
+  "vault add": { file: "lab/support/vault_sites.ts", checks: "0.name" },
+  "vault update": { file: "lab/features/report/vault_test.ts", checks: "0.name=berlin" },
+  "vault pull": {
+    file: "lab/features/report/vault_test.ts",
+    checks: "0.name=berlin 0.pulled=1 0.bytes",
+  },
+  "vault accept": { file: "lab/features/report/vault_test.ts", checks: "0.accepted=1" },
   "remote add": { file: "lab/support/two_sites.ts", checks: "0.name=b" },
   "remote confirm-down": { file: "long/features/replication/guards_test.ts", checks: "0.name=b" },
   "remote fence": { file: "long/features/replication/guards_test.ts", checks: "0.name=a" },

@@ -17,7 +17,7 @@ const UNCOUNTED: readonly string[] = Object.values({
 
 /** These need two clusters or mounts of their own, so tests/lab/scaling_test.ts counts them. */
 export function needsLab(operationId: string): boolean {
-  return /^(Remote|Replica|VmReplicate$|VmSwitchover$|Directory)/.test(operationId);
+  return /^(Remote|Replica|Vault|VmReplicate$|VmSwitchover$|Directory)/.test(operationId);
 }
 
 /** The changing routes that a test must count, and that the metrics of its daemons do not show. */

@@ -56,7 +56,8 @@ const TAGS: Readonly<Record<Tag, string>> = {
   "High availability": "Restarts of VMs after a crash or the loss of their host",
   "Tokens": "Who may use the cluster",
   "Service": "The daemon that answers",
-  "Between clusters": "What remotes ask each other, with their own key. Programs have no use for it",
+  "Between clusters":
+    "What remotes and vaults ask other clusters, with their own keys. Programs have no use for it",
   "Between hosts": "What hosts ask each other. Programs have no use for it",
 };
 

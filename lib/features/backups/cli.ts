@@ -2,6 +2,7 @@
 import { withDryRun } from "../../cli/commands/dry_run.ts";
 import { BACKUP_COMMANDS, VM_BACKUP_COMMAND } from "./cli/commands.ts";
 import { BACKUP_JOB_COMMANDS } from "./cli/job_commands.ts";
+import { VAULT_COMMANDS } from "./cli/vault_commands.ts";
 import type { CliFeature } from "../../cli/extension/feature.ts";
 
 export const BACKUPS_CLI: CliFeature = {
@@ -9,6 +10,11 @@ export const BACKUPS_CLI: CliFeature = {
     name: "backup",
     summary: "VM backups; make one with backup create or vm backup",
     commands: [...BACKUP_COMMANDS, ...BACKUP_JOB_COMMANDS],
+    before: "image",
+  }, {
+    name: "vault",
+    summary: "Servers that pull backups out of a cluster's reach",
+    commands: VAULT_COMMANDS,
     before: "image",
   }],
   commands: [{ ...withDryRun(VM_BACKUP_COMMAND), before: "vm disks" }],

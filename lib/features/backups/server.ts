@@ -4,8 +4,9 @@
  *
  * server/backups.ts takes a backup, by QEMU's dirty bitmaps (guest_backup.ts) or the storage's own snapshots
  * (native_backup.ts). schedule.ts runs the jobs for this host's VMs, and gaps.ts reports those that are late.
- * offsite.ts and targets.ts drive restic. model/restore/ plans a restore, and server/restores.ts runs it as
- * a create or an update. That is why the store itself, storage/backups/, belongs to the core.
+ * offsite.ts and targets.ts drive restic, and vault/ pulls backups from another cluster. model/restore/ plans
+ * a restore, and server/restores.ts runs it as a create or an update. That is why the store itself,
+ * storage/backups/, belongs to the core.
  */
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
@@ -15,15 +16,19 @@ import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { WorkSlots } from "../../registry/work_slots.ts";
 import { inBackground } from "../../std/background.ts";
+import { isLoopback } from "../../daemon/value_types.ts";
 import { ID_FILE } from "../../storage/storage_id.ts";
 import { addBackupOperations } from "./routes/backups.ts";
 import { addBackupJobOperations } from "./routes/jobs.ts";
 import { addRestoreOperations } from "./routes/restores.ts";
 import { addBackupTargetOperations, LOCKS_CAPABILITY } from "./routes/targets.ts";
+import { addVaultProtocolOperations } from "./routes/vault_protocol.ts";
+import { addVaultOperations, VAULTS_CAPABILITY } from "./routes/vaults.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
-import { BACKUP_JOBS, BACKUP_TARGETS } from "./server/objects.ts";
+import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
 import { BackupService } from "./server/service.ts";
+import type { VaultHost } from "./server/vault/site.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
@@ -39,10 +44,12 @@ export const backupsFeature: ServerFeature<BackupService> = {
     "backup_folding",
     LOCKS_CAPABILITY,
     PROTECTION_CAPABILITY,
+    VAULTS_CAPABILITY,
   ],
   objectKinds: [
     { id: "BackupJobObject", kind: BACKUP_JOBS },
     { id: "BackupTargetObject", kind: BACKUP_TARGETS },
+    { id: "VaultObject", kind: VAULTS },
   ],
 
   open(host) {
@@ -52,6 +59,7 @@ export const backupsFeature: ServerFeature<BackupService> = {
       ...vms.primitives,
       index: vms.index,
       backupServices: clusterServices(host),
+      vaultHost: vaultHost(host),
       hypervisor,
       monitor,
       inventory,
@@ -112,6 +120,8 @@ export const backupsFeature: ServerFeature<BackupService> = {
       catchUp,
       requireEverywhere,
     });
+    addVaultOperations(api, service);
+    addVaultProtocolOperations(api, () => service.vaults());
   },
 };
 
@@ -142,6 +152,19 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
   };
 }
 
+function vaultHost({ core, context: { credentials, directories, config } }: FeatureHost): VaultHost {
+  const { hostUuid, cluster, tree, kinds } = core;
+  return {
+    hostUuid,
+    cluster,
+    credentials,
+    apiPort: config.listen.find((address) => !isLoopback(address))?.port,
+    tree,
+    vaults: kinds.of(VAULTS),
+    sockets: `${directories.run}/${hostUuid}.pull`,
+  };
+}
+
 function registerJobs(
   { core, context: { log, health }, every, on }: FeatureHost,
   service: BackupService,
@@ -160,6 +183,11 @@ function registerJobs(
   every(3_600_000, "unpin the backups of abandoned restores", () => storage.streamPins.needing(() => true));
   every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
   every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
+  every(15_000, "pull backups", async () => {
+    if (service.hasSources && await storage.refusal({ atGlance: true }) === undefined) {
+      await service.pull(track);
+    }
+  });
   every(60_000, "verify backups", () => service.verifyBackups(track));
   every(60_000, "check older backups", () => service.reviewOlderBackups());
   every(15_000, "look for partial backups", async () => {

@@ -2,7 +2,15 @@
 import type { Role } from "../access/principal.ts";
 
 /** What a command's first operand is. All but the first three are kinds of cluster objects. */
-export type OperandKind = "vm" | "host" | "pool" | "backup-jobs" | "backup-targets" | "networks" | "notify";
+export type OperandKind =
+  | "vm"
+  | "host"
+  | "pool"
+  | "backup-jobs"
+  | "backup-targets"
+  | "networks"
+  | "notify"
+  | "vaults";
 
 /** The role that an action needs, and the operand that a message may leave implied. */
 export type ActionRule = readonly [role: Role, operand?: OperandKind];
@@ -95,6 +103,11 @@ export const REMEDY_ACTIONS = {
   "trash empty --all": ["admin"],
   "trash list": ["viewer"],
   "trash restore": ["operator"],
+  "vault accept": ["admin", "vaults"],
+  "vault invite": ["admin"],
+  "vault list": ["admin"],
+  "vault pull": ["admin", "vaults"],
+  "vault update": ["admin", "vaults"],
   "vm backup": ["operator", "vm"],
   "vm console": ["operator", "vm"],
   "vm delete": ["operator", "vm"],

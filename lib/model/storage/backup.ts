@@ -62,6 +62,21 @@ export interface Backup {
   readonly protected?: boolean | undefined;
   /** A user's note. */
   readonly description?: string | undefined;
+  /** Set in a vault: the source's name, and when it arrived by the vault's clock. */
+  readonly pulled?: { readonly source: string; readonly arrived: number } | undefined;
+}
+
+/** What ransomware, or a thief of the source's credentials, would do to the data of a VM. */
+export const ANOMALIES = ["erased", "overwritten"] as const;
+
+export interface Anomaly {
+  readonly kind: (typeof ANOMALIES)[number];
+  /** The name of the first backup that shows it. */
+  readonly first: string;
+}
+
+export function anomalyText({ kind, first }: Anomaly): string {
+  return `most of the VM's data was ${kind === "erased" ? "erased or replaced" : kind} in backup ${first}`;
 }
 
 /** What users can change in a backup. An empty description removes it. */

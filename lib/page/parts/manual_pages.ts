@@ -32,6 +32,8 @@ export const MANUAL_PAGES: Readonly<Record<string, string>> = {
   "backups/snapshots": "vms/snapshots",
   "backups/snapshot-jobs": "vms/snapshots#scheduled-snapshots",
   "backups/targets": "vms/offsite",
+  "backups/vaults": "vms/vault",
+  "backups/report": "security/report",
   "networks": "cluster/managed-networks",
   "networks/firewall": "cluster/firewall",
   "networks/address-sets": "cluster/firewall",

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import * as z from "zod";
-import { BACKUP_NAME } from "../../model/storage/backup.ts";
+import { ANOMALIES, BACKUP_NAME } from "../../model/storage/backup.ts";
 import { CONSISTENCIES } from "../../model/storage/snapshot.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { parseIfJson } from "../../std/json.ts";
@@ -14,6 +14,26 @@ const ParentSchema = z.object({
   /** The disk's path in that backup, if it was adopted or given back since. */
   path: z.string().optional(),
 });
+
+/** How a backup came into a vault. The times are the vault's own. */
+const PulledSchema = z.object({
+  /** The vault's ID of the source, and its name. */
+  source: z.string(),
+  sourceName: z.string(),
+  /** What the source calls the backup. */
+  id: z.string(),
+  name: z.string().regex(BACKUP_NAME),
+  arrived: z.int(),
+  /** The time by which retention counts it. */
+  counted: z.int(),
+  /** The source's own doubt about it. */
+  doubt: z.string().optional(),
+  /**
+   * Set from the backup `first` on, which lost most of the VM's data, until an administrator accepts that.
+   */
+  anomaly: z.object({ kind: z.enum(ANOMALIES), first: z.string() }).optional(),
+});
+export type Pulled = z.infer<typeof PulledSchema>;
 
 /** on-disk-format.md describes it. */
 const ManifestSchema = z.object({
@@ -36,6 +56,7 @@ const ManifestSchema = z.object({
    * so such a base expires instead of being refused.
    */
   releasesBases: z.boolean().optional(),
+  pulled: PulledSchema.optional(),
   vmdef: z.unknown(),
   /** The VM's other names in its earlier backups in this pool, so that a search need not read those. */
   formerNames: z.array(z.string()).optional(),

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import {
+  anomalyText,
   type Backup,
   BACKUP_NOTE_MAX,
   FOLDED_CHAIN_MAX,
@@ -16,6 +17,7 @@ import { StoredTest } from "./backup_manifest.ts";
 import { mispairing } from "./pairing.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
 import {
+  anomalyOf,
   type BackupFile,
   type BackupPlace,
   directoryOf,
@@ -69,7 +71,9 @@ export class BackupChains {
       const { vm, name, pool, manifest: { taken, consistency, job, charged, vmdef, disks } } = backup;
       const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
-      let doubt: string | undefined;
+      const { pulled } = backup.manifest;
+      const anomaly = anomalyOf(backup);
+      let doubt = anomaly ? anomalyText(anomaly) : pulled?.doubt;
       const chains = new Map<string, readonly BackupFile[]>();
       for (const { path } of disks) {
         try {
@@ -106,6 +110,7 @@ export class BackupChains {
         disks: shown,
         ...state,
         ...charged && { charged },
+        ...pulled && { pulled: { source: pulled.sourceName, arrived: pulled.arrived } },
         ...backup.files?.includes(PROTECTED) && { protected: true },
         ...note && { description: note },
         ...(lacksDisks || omittedFiles) && { partial: true },

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OWN_DIRECTORY, SHARED_ROOT } from "../../model/paths.ts";
+import type { Anomaly } from "../../model/storage/backup.ts";
 import type { Manifest } from "./backup_manifest.ts";
 import { nameBelowRoot } from "../location.ts";
 
@@ -21,6 +22,9 @@ export const PROTECTED = "protected";
 export const NOTE = "note";
 /** `disk<n>.qcow2.suspect` marks an image whose chain was found to differ from its disk. */
 export const SUSPECT = ".suspect";
+
+/** In a vault: an administrator has accepted the backup's anomaly. */
+export const ACCEPTED = "accepted";
 
 /** Where a backup is, or will be. */
 export interface BackupPlace {
@@ -76,4 +80,9 @@ export function foldedFile(index: number): string {
 /** How the header of an increment names the image with this path. */
 export function backingNameOf(file: string): string {
   return `../${file.split("/").slice(-2).join("/").replace(/\.folded$/, ".qcow2")}`;
+}
+
+/** The anomaly of a pulled backup, unless it is accepted. */
+export function anomalyOf({ manifest, files }: StoredBackup): Anomaly | undefined {
+  return files?.includes(ACCEPTED) ? undefined : manifest.pulled?.anomaly;
 }

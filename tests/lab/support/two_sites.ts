@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { Replica } from "../../../lib/model/api.gen.ts";
+import { skewedClock } from "../../../scripts/lab/faults/clock.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { checkScene } from "../../support/cli_documents.ts";
@@ -46,6 +47,8 @@ interface TwoSitesOptions {
 
 /** Two paired clusters. Site "a" has the hosts with odd numbers, and "b" those with even ones. */
 export class TwoSites implements AsyncDisposable {
+  readonly #clockOffsets = new Map<number, number>();
+
   private constructor(
     readonly lab: TestLab,
     readonly hosts: LabCluster,
@@ -192,14 +195,29 @@ export class TwoSites implements AsyncDisposable {
     const { acting } = await this.haltAt(n, point, action);
     await this.hosts.killDaemon(n);
     await whileDown?.();
-    await this.hosts.startDaemon(n, DAEMON);
+    await this.#startDaemon(n);
     await acting;
+  }
+
+  /** Kills a daemon, and from now on runs it with a clock that is this far ahead of the machine's. */
+  async shiftClock(n: number, offsetMs: number): Promise<void> {
+    this.#clockOffsets.set(n, offsetMs);
+    await this.hosts.killDaemon(n);
+    await this.#startDaemon(n);
+  }
+
+  async #startDaemon(n: number): Promise<void> {
+    const offsetMs = this.#clockOffsets.get(n);
+    await this.hosts.startDaemon(n, {
+      ...DAEMON,
+      env: { ...DAEMON.env, ...offsetMs ? skewedClock(offsetMs) : {} },
+    });
   }
 
   /** Stops a daemon until disposed. */
   async withoutDaemon(n: number): Promise<AsyncDisposable> {
     await this.hosts.killDaemon(n);
-    return { [Symbol.asyncDispose]: async () => void await this.hosts.startDaemon(n, DAEMON) };
+    return { [Symbol.asyncDispose]: () => this.#startDaemon(n) };
   }
 
   /** Kills the QEMU of a VM, which loses its bitmaps, and starts the VM again. */

@@ -2,7 +2,8 @@
 /** Every kind of object obeys If-Match, and its old and new values reach the audit log. */
 import assert from "node:assert/strict";
 import { entityTag } from "../../../lib/api/pipeline/if_match.ts";
-import { BACKUP_TARGETS } from "../../../lib/features/backups/server/objects.ts";
+import { SOURCE_DEFAULTS } from "../../../lib/features/backups/model/vault.ts";
+import { BACKUP_TARGETS, VAULTS } from "../../../lib/features/backups/server/objects.ts";
 import { DEFAULT_SETTINGS } from "../../../lib/features/replication/model/settings.ts";
 import { REPLICATIONS } from "../../../lib/features/replication/schema/objects.ts";
 import { MappingSources } from "../../../lib/host/mapping_sources.ts";
@@ -125,6 +126,19 @@ Deno.test("of two administrators who have read an object, only one changes it", 
     url: daemon.root.at("far"),
     id: "0".repeat(64),
   });
+  const source = {
+    ...SOURCE_DEFAULTS,
+    every: 0,
+    quota: 0,
+    address: "127.0.0.1:9",
+    authorities: "",
+    added: 0,
+  };
+  await store(VAULTS, "berlin", {
+    name: "berlin",
+    id: crypto.randomUUID(),
+    source: { ...source, host, pool: "/vms" },
+  });
   const remote = (await json("/objects/remotes/b")).spec.id;
   await store(REPLICATIONS, vm, {
     vm,
@@ -196,6 +210,7 @@ Deno.test("of two administrators who have read an object, only one changes it", 
       remove: `/replicas/${vm}?force=true`,
     },
     remotes: { path: "/remotes/b", read: "/objects/remotes/b", version: (quota) => ({ quota }) },
+    vaults: { path: "/vaults/berlin", read: "/objects/vaults/berlin", version: (quota) => ({ quota }) },
     tokens: { path: "/tokens/ci", version: (n) => ({ scope: { name: `web${n}*` } }) },
     teams: { path: "/teams/blue", version: (vms) => ({ scope: { limits: { vms } } }) },
     users: { path: "/users/ada", version: (n) => ({ scope: { name: `web${n}*` } }) },

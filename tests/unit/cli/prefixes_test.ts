@@ -62,6 +62,7 @@ const PASSIVE: readonly string[] = [
   "firewall explain",
   "firewall log",
   "network forward update", // needs a forward
+  "backup unprotect", // needs a protected backup
   "backup update", // needs the name of a backup
   // These need a guest, a fence device, a LUN or a lease.
   ...["vm console", "vm screen", "vm screenshot", "vm ssh", "host fence test"],

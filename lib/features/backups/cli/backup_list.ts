@@ -78,8 +78,16 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       { heading: "POOL", text: ({ pool }) => pool, spare: 2 },
       {
         heading: "BY",
-        text: ({ scheduled, job, charged }) =>
-          job ? `job ${job}` : scheduled ? "schedule" : charged ? "team" : "request",
+        text: ({ scheduled, job, charged, pulled }) =>
+          pulled
+            ? `pull from ${pulled.source}`
+            : job
+            ? `job ${job}`
+            : scheduled
+            ? "schedule"
+            : charged
+            ? "team"
+            : "request",
         wide: true,
       },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
@@ -101,6 +109,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       protected: backup.protected ?? false,
       description: backup.description ?? "",
       doubt: backup.doubt ?? null,
+      pulled: backup.pulled ? { ...backup.pulled, arrived: instantOrNull(backup.pulled.arrived) } : null,
       omitted: omittedDisks(backup),
       partial: omittedPaths(backup).length > 0,
       omitted_files: backup.omitted_files ?? [],

@@ -6,11 +6,14 @@ import { HostState } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
 import type { Context } from "../../../cli/core/command.ts";
-import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { restoreAsNewVm } from "./restore_new_vm.ts";
 import { restoreInPlace } from "./restore_in_place.ts";
+import { confirm } from "../../../cli/changes/prompt.ts";
+import type { Backup } from "../../../model/storage/backup.ts";
+import { originalWarning } from "../model/vault.ts";
 import { bandwidthIn } from "./backup_flags.ts";
 
 /** `backup restore`. */
@@ -19,7 +22,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const directory = await directoryOf(cluster);
   const names = [input.argument("backup")];
   const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"), { names }, directory);
-  const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
+  const backup = chooseIntactBackup(backups, vm, input.argument("backup") ?? lastGoodPull(context, backups));
+  const isCopy = input.string("name") !== undefined;
+  const source = isCopy ? undefined : backup.pulled?.source;
+  if (source !== undefined && !input.flag("dry-run")) {
+    const question = `This backup was pulled into a vault, and ${
+      originalWarning(source)
+    }. Is the original off?`;
+    if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
+  }
   const pool = input.string("pool");
   const choice = {
     disks: input.strings("disk"),
@@ -28,9 +39,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     live: input.flag("live") || undefined,
     bandwidth: bandwidthIn(input),
     ...input.flag("isolated") && { isolated: true },
+    ...source !== undefined && { original_off: true },
   };
   const restore = { context, input, cluster, source: { backup, backups }, choice };
-  const isCopy = input.string("name") !== undefined;
   if (isCopy || !exists) {
     for (const flag of ["pair", "restart"]) {
       if (input.flag(flag)) throw new VirtxError("invalid", `--${flag} is for a restore in place`);
@@ -63,4 +74,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     throw new VirtxError("invalid", "A restore in place keeps the VM's NICs; use --name, or virtx vm update");
   }
   return await restoreInPlace(restore, vm);
+}
+
+/** After an attack, the latest backups in a vault are the attacker's. Undefined if the latest will do. */
+function lastGoodPull({ err }: Context, backups: readonly Backup[]): string | undefined {
+  const latest = backups.at(-1);
+  const good = backups.findLast(({ doubt, flaw }) => !doubt && flaw === "");
+  if (!latest?.pulled || !latest.doubt || good === undefined) return undefined;
+  err.line(sanitize(`warning: ${latest.doubt}, so backup ${good.name} is restored`));
+  return good.name;
 }

@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { TrashedVm } from "../../../model/api.gen.ts";
+import type { Backup } from "../../../model/storage/backup.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { exactMatch, type Named } from "../../../client/resolve.ts";
 import { latestNames, namesInTrash } from "../../../client/stored_names.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { ASIDE_MS, ifAnswered } from "../../../client/optional.ts";
 import { remoteVmsOf } from "../../../client/remote_vms.ts";
+import { originOf } from "./vault_texts.ts";
 
 /** A VM that exists or once did, with its backups in the pools or in a target, the oldest first. */
 export interface Owner<Item> extends Named {
@@ -20,6 +22,7 @@ export interface OwnedBackup {
   readonly vm: string;
   readonly name: string;
   readonly taken: number;
+  readonly pulled?: Backup["pulled"];
 }
 
 /**
@@ -62,7 +65,9 @@ export function exactOwner<Item extends OwnedBackup>(
 export function describeOwner({ exists, backups }: Owner<OwnedBackup>): string {
   const latest = backups.at(-1)?.name;
   const count = backups.length > 1 ? `${backups.length} backups, the latest ${latest}` : `backup ${latest}`;
-  return `${exists ? "exists" : "deleted"}, ${latest === undefined ? "no backups" : count}`;
+  return `${exists ? "exists" : originOf(backups) ?? "deleted"}, ${
+    latest === undefined ? "no backups" : count
+  }`;
 }
 
 /** Refuses a name that only older backups of VMs with other names have. Does nothing for any other name. */
@@ -80,18 +85,22 @@ export function refuseFormerName<Item extends OwnedBackup>(
 /** Labels for lists, by UUID. VMs that are not here are marked, and told apart if they share a name. */
 export async function ownerLabels(
   cluster: Cluster,
-  owners: readonly Owner<unknown>[],
+  owners: readonly Owner<OwnedBackup>[],
 ): Promise<ReadonlyMap<string, string>> {
   const away = owners.every(({ exists }) => exists)
     ? []
     : await ifAnswered(remoteVmsOf(cluster, { timeoutMs: ASIDE_MS }));
   const places = new Map(away?.map(({ uuid, remote }) => [uuid, `at ${remote || "a remote"}`]));
   const byName = Map.groupBy(owners, ({ name }) => name);
-  return new Map(owners.map(({ uuid, name, exists }) => {
+  return new Map(owners.map(({ uuid, name, exists, backups }) => {
     const isShared = (byName.get(name)?.length ?? 0) > 1;
     return [
       uuid,
-      exists ? name : `${name} (${places.get(uuid) ?? "deleted"}${isShared ? `, ${uuid.slice(0, 8)}` : ""})`,
+      exists
+        ? name
+        : `${name} (${places.get(uuid) ?? originOf(backups) ?? "deleted"}${
+          isShared ? `, ${uuid.slice(0, 8)}` : ""
+        })`,
     ];
   }));
 }

@@ -119,6 +119,10 @@ const BackupSchema = z.object({
   test: TestSchema.optional(),
   protected: flag("Set if it is exempt from retention, and cannot be deleted").optional(),
   description: text("A user's note").optional(),
+  pulled: z.object({
+    source: text("The name of the cluster that it was pulled from"),
+    arrived: timestamp("When it was complete, by this host's clock"),
+  }).optional().describe("Set in a vault"),
 }).openapi("Backup") satisfies z.ZodType<Backup>;
 
 const BackupListSchema = z.object({

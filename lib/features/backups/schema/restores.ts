@@ -21,6 +21,8 @@ const COMMON = {
   live: flag("Start the VM at once. The operation DiskStream then copies its disks").optional(),
   bandwidth: int32("With live: MiB/s for that copy; 0: unlimited", 1_000_000).optional(),
   isolated: flag("Isolate the VM from all networks before its guest starts, as VmIsolate does").optional(),
+  original_off: flag("Confirms that the VM no longer runs where a vault has pulled the backup from")
+    .optional(),
   plan: text("From the dry run").regex(/^[0-9a-f]{32}$/, "must be that of a dry run").optional(),
 };
 

@@ -6,7 +6,7 @@ import { safe } from "../../../model/message.ts";
 import type { HeldSlot } from "../../../registry/work_slots.ts";
 import { delay } from "../../../std/delay.ts";
 import { alsoAbortedBy, notify } from "../../../std/notices.ts";
-import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
+import type { BackupPlace, BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { BackupGraph, type Fold, whyUnfoldable } from "../../../storage/backups/fold_plan.ts";
 import { leftoversOf } from "../../../storage/backups/folding.ts";
 import { toMiB } from "../../../storage/image.ts";
@@ -100,6 +100,17 @@ export class BackupFolds {
     if (mode.isDryRun) return;
     for (const fold of folds) if (!await this.#fold(fold, control)) throw busy(BEING_READ);
     await store.delete(await store.find(vm, name));
+  }
+
+  /** Makes a backup a full one, so that the chain on top of it starts anew. Its bases stay. */
+  async flatten({ vm, pool, name }: BackupPlace, control: OperationControl): Promise<void> {
+    await using _slot = await withoutFolds(this.#o.backupServices.slots, vm, control.signal);
+    await this.#recover(vm, pool);
+    const graph = await this.#graph(vm, pool);
+    for (const into of graph.backups.filter((backup) => backup.name === name)) {
+      const bases = graph.basesOf(into);
+      if (bases.length > 0 && !await this.#fold({ into, bases }, control)) throw busy(BEING_READ);
+    }
   }
 
   async #fold(fold: Fold, control: OperationControl | undefined, bandwidthMiB: number = 0): Promise<boolean> {

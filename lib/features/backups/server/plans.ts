@@ -27,6 +27,13 @@ export interface PlanStatus extends BackupPlan {
   readonly run?: { readonly requested: number; readonly outcome: RunOutcome };
 }
 
+/** How often the backups of a VM are verified, or booted. */
+export interface CheckRule {
+  readonly everyMs: number;
+  /** In a vault, which has no such VM: the VM and its source in words. */
+  readonly label?: string;
+}
+
 export function jobOf({ rule }: BackupPlan): StoredJob | undefined {
   return "schedule" in rule ? rule : undefined;
 }
@@ -38,7 +45,14 @@ export function keyOf(plan: BackupPlan): string {
 
 /** Carries work out as an operation that people can see and cancel. */
 export type Track = (
-  op: "VmBackup" | "BackupUpload" | "BackupTargetCheck" | "BackupVerify" | "BackupTest" | "BackupFold",
+  op:
+    | "VmBackup"
+    | "BackupUpload"
+    | "BackupTargetCheck"
+    | "BackupVerify"
+    | "BackupTest"
+    | "BackupFold"
+    | "VaultPull",
   vm: string,
   work: (control: OperationControl) => Promise<unknown>,
   objects?: readonly OperationObject[],

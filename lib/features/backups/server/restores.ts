@@ -16,6 +16,7 @@ import {
   type RestorePlan,
   type RestoreSource,
 } from "../model/restore/plan.ts";
+import { originalWarning } from "../model/vault.ts";
 import { isComplete, requireIntact } from "../../../model/storage/backup.ts";
 import {
   allDisks,
@@ -188,6 +189,7 @@ export class Restores {
   ): Promise<InPlace> {
     const { def, runinfo } = await this.#o.vms.get(uuid);
     const source = await this.source(uuid, request.backup);
+    requireOriginalOff(source, request);
     const mark = request.plan?.slice(0, 4) ?? newFileMark();
     const plan = planInPlace(def, source, request, mark);
     const before = definitionTag(def);
@@ -220,6 +222,7 @@ export class Restores {
   ): Promise<{ readonly planned: Planned; readonly creation: VmCreateOptions & DefinitionPermissions }> {
     const source = await this.source(vm, request.backup);
     const { name, duplicateName = false } = request;
+    if (name === undefined) requireOriginalOff(source, request);
     const creating = (vmdef: Vmdef) => ({
       vmdef,
       host: "",
@@ -275,6 +278,19 @@ export function validPlan(source: RestoreSource, choice: NewVmChoice): RestorePl
   throw new VirtxError("invalid", msg`Backup ${source.backup.name} would not restore to a valid VM`, {
     issues: safeIssues(issues),
   });
+}
+
+/** A vault cannot ask its source, which may be lost or may lie. @throws VirtxError conflict */
+function requireOriginalOff(
+  { backup: { pulled, vmdef } }: RestoreSource,
+  { original_off }: DiskChoice,
+): void {
+  if (pulled === undefined || original_off) return;
+  throw new VirtxError(
+    "conflict",
+    msg`Cannot restore VM "${vmdef.name}": ${originalWarning(pulled.source)}; confirm that it is off
+      (original_off), or restore a copy under another name`,
+  );
 }
 
 function tokenOf(mark: string, vmdef: Vmdef, basis: string): string {

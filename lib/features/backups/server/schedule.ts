@@ -180,19 +180,18 @@ export class BackupSchedule {
    */
   async #unlessDeferred(
     kind: Kind,
-    { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string } },
+    { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string; label?: string } },
     run: () => Promise<number | undefined>,
   ): Promise<void> {
-    const { name: job } = rule;
+    const { name: job, label } = rule;
+    const of = job ? msg` of job "${job}"` : label ? msg` of ${label}` : "";
     await this.#deferrals.unlessDeferred(`${kind} ${key}`, rule, run, (error) => {
       logFailure(this.#o.log, "warn", `a scheduled ${kind} has failed`, error, { vm, job });
       return {
         code: kind === "upload" ? "backup_upload_failed" : "backup_failed",
         subject: `vm:${vm}`,
         ...job && { objects: [`backup-jobs/${job}`] },
-        reason: msg`a scheduled ${safe(kind)}${job ? msg` of job "${job}"` : ""} has failed: ${
-          errorDetail(error)
-        }`,
+        reason: msg`a scheduled ${safe(kind)}${of} has failed: ${errorDetail(error)}`,
       };
     });
   }

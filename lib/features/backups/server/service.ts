@@ -14,16 +14,19 @@ import type { VmHooks } from "../../../vm/interfaces/hooks.ts";
 import type { BackupsOptions } from "./backups.ts";
 import type { DrillsOptions } from "./drills.ts";
 import type { BackupObjects } from "./objects.ts";
-import type { BackupPlan, PlanStatus, Track } from "./plans.ts";
+import type { BackupPlan, CheckRule, PlanStatus, Track } from "./plans.ts";
 import { BackupSchedule } from "./schedule.ts";
 import { findSkippedDisks, type SkippedDisks, type SkippedDisksOptions } from "./skipped_disks.ts";
 import type { BackupServices } from "./targets.ts";
+import type { Puller } from "./vault/puller.ts";
+import type { VaultHost } from "./vault/site.ts";
 import type { LazyBackups } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 
 type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & SkippedDisksOptions & {
   readonly storage: Pick<Storage, "backupAlerts" | "restoreAlerts">;
   readonly backupServices: BackupServices;
+  readonly vaultHost: VaultHost;
   readonly associations: Pick<VmAssociations, "lacking">;
   readonly health?: Health | undefined;
 };
@@ -36,6 +39,7 @@ export class BackupService implements LazyBackups {
   #hadLosses = false;
   readonly #partial: PartialBackups;
   #planner: BackupSchedule | undefined;
+  #puller: Puller | undefined;
   /** Undefined until a part has been loaded. */
   #store: BackupsOptions["store"] | undefined;
 
@@ -55,6 +59,15 @@ export class BackupService implements LazyBackups {
     return this.#o.backupServices;
   }
 
+  get vaultObjects(): VaultHost["vaults"] {
+    return this.#o.vaultHost.vaults;
+  }
+
+  /** Whether this host is a vault, or has been one since its start. */
+  get hasSources(): boolean {
+    return this.#puller !== undefined || this.vaultObjects.cached.values().some(({ source }) => source);
+  }
+
   readonly #parts = once(async () => {
     this.#store = await this.#o.storage.backups();
     return { ...this.#o, store: this.#store };
@@ -65,6 +78,19 @@ export class BackupService implements LazyBackups {
   readonly liveRestores = once(async () =>
     new (await import("./live_restores.ts")).LiveRestores(await this.#parts())
   );
+  readonly vaults = once(async () => {
+    const { Vaults } = await import("./vault/vaults.ts");
+    const { SourceLink } = await import("./vault/link.ts");
+    const { Images } = await import("../../../storage/nbd/images.ts");
+    const { vaultHost } = this.#o;
+    return new Vaults({
+      ...await this.#parts(),
+      ...vaultHost,
+      connect: (options) => new SourceLink(options),
+      backups: await this.backups(),
+      images: new Images(vaultHost.sockets),
+    });
+  });
   readonly #gaps = once(async () => new (await import("./gaps.ts")).BackupGaps(await this.#parts()));
   readonly #schedule = once(async () => {
     const { BackupSchedule } = await import("./schedule.ts");
@@ -136,13 +162,19 @@ export class BackupService implements LazyBackups {
     }
   }
 
+  /** Begins the pulls that are due, and reports the problems of sources. */
+  async pull(track: Track): Promise<void> {
+    this.#puller ??= (await this.vaults()).puller;
+    await this.#puller.tick(track);
+  }
+
   /** Verifies and tests the backups that are due. */
   async verifyBackups(track: Track): Promise<void> {
     const [verified, tested] = (["verify", "test"] as const).map((field) =>
-      this.#rules((custom) => {
+      this.#rules<CheckRule>((custom) => {
         const everyMs = intervalOf(custom, field);
         return everyMs === undefined ? undefined : { everyMs };
-      })
+      }, this.#puller?.rules(field))
     );
     if (verified) await (await this.#schedule()).verify(verified, track);
     if (tested) await (await this.#schedule()).test(tested, track, this.drills);
@@ -192,8 +224,11 @@ export class BackupService implements LazyBackups {
   }
 
   /** The rules of this host's VMs. Undefined if the schedule need not run. */
-  #rules<Rule>(ruleOf: (custom: readonly CustomField[]) => Rule | undefined): Map<string, Rule> | undefined {
-    const rules = new Map<string, Rule>();
+  #rules<Rule>(
+    ruleOf: (custom: readonly CustomField[]) => Rule | undefined,
+    others: Iterable<readonly [string, Rule]> = [],
+  ): Map<string, Rule> | undefined {
+    const rules = new Map<string, Rule>(others);
     for (const { uuid, summary } of this.#o.monitor.domains()) {
       const rule = ruleOf(summary.custom);
       if (rule !== undefined) rules.set(uuid, rule);

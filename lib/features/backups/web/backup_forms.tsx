@@ -20,6 +20,8 @@ import { Note } from "../../../page/parts/basics.tsx";
 import { dateText } from "../../../page/parts/dates.ts";
 import { callsInTurn } from "../../../page/parts/in_turn.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
+import { capitalised } from "../../../page/parts/states.tsx";
+import { originalWarning } from "../model/vault.ts";
 import { useState } from "preact/hooks";
 
 export function vmNameOf({ vm, vmdef }: Backup): string {
@@ -90,7 +92,11 @@ export async function restore(backup: Backup): Promise<void> {
         present: present === NO_DISK ? "" : String(present),
       }));
       return {
-        call: restoringInPlace(backup, pairs, { ...how.body, ...restart === true && { restart } }),
+        call: restoringInPlace(backup, pairs, {
+          ...how.body,
+          ...restart === true && { restart },
+          ...backup.pulled && { original_off: true },
+        }),
         words: [
           "backup",
           "restore",
@@ -102,6 +108,7 @@ export async function restore(backup: Backup): Promise<void> {
         ],
         effects: [
           `Its disks go back to ${timeOf(backup)}. ${restart ? "It is restarted" : "It must be off"}.`,
+          backup.pulled && `${capitalised(originalWarning(backup.pulled.source))}.`,
           "The replaced disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
           ...how.effects,
         ],
@@ -140,9 +147,15 @@ function NewVmForm(
   const pools = usePoolChoices(anyHost(), "copy"), old = vmNameOf(backup);
   const [suggested] = useState(() => isIsolated ? copyName(old) : "");
   const reconnection = useReconnection(backup.vmdef);
+  const source = isCopy ? undefined : backup.pulled?.source;
   return (
     <FormDialog
-      title={isCopy ? `Restore ${old} as a new VM` : `Restore the deleted VM ${old}`}
+      title={isCopy
+        ? `Restore ${old} as a new VM`
+        : source
+        ? `Restore ${old} from ${source}`
+        : `Restore the deleted VM ${old}`}
+      confirmWith={source && old}
       action="Restore"
       initial={{
         name: suggested,
@@ -177,6 +190,7 @@ function NewVmForm(
             nets,
             start,
             ...isolated && { isolated },
+            ...source !== undefined && { original_off: true },
             ...how.body,
           }),
           words: [
@@ -198,6 +212,7 @@ function NewVmForm(
         };
       }}
     >
+      {source && <Note tone="warn">{capitalised(originalWarning(source))}. Make sure that it is off.</Note>}
       {isProtected && (
         <Note tone="warn">{old} has deletion protection, so it cannot be restored in place.</Note>
       )}

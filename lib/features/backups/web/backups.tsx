@@ -18,10 +18,11 @@ import { dateText, twoLines } from "../../../page/objects/common.tsx";
 import { Ago, Note } from "../../../page/parts/basics.tsx";
 import type { VmTabProps } from "../../../page/parts/feature.ts";
 import { List, type Offer } from "../../../page/parts/list.tsx";
-import { Badge } from "../../../page/parts/states.tsx";
+import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { Tile } from "../../../page/parts/tile.tsx";
 import { STORED_MS } from "../../../page/screens/vm_tiles.tsx";
 import { isUuid } from "../../../model/uuid.ts";
+import { originOf } from "../client/vault_texts.ts";
 import { browse } from "./backup_files.tsx";
 import {
   keep,
@@ -116,10 +117,10 @@ function BackupsByVm(): JSX.Element {
         ? "Listing all backups takes a while. Each VM has its own on its Backups tab."
         : emptyText(value)}
       columns={[
-        ["VM", ({ name, latest: { vm } }) =>
+        ["VM", ({ name, latest: { vm }, backups }) =>
           cluster.vms.has(vm) ? <a href={`/ui/vms/${vm}/backups`}>{name}</a> : twoLines(
             <a href={`/ui/backups/list?vm=${vm}`}>{name}</a>,
-            `${absence(vm)}, ${vm.slice(0, 8)}`,
+            `${capitalised(originOf(backups) ?? absence(vm))}, ${vm.slice(0, 8)}`,
           )],
         ["Latest", ({ latest }) =>
           takenOf(latest)],
@@ -249,7 +250,9 @@ function ListNotes({ list }: { readonly list: BackupList | undefined }): JSX.Ele
 }
 
 /** The CLI and the server's messages use a backup's name, so the tooltip has it. */
-function takenOf({ name, taken, job, scheduled, description, protected: isKept }: Backup): JSX.Element {
+function takenOf(
+  { name, taken, job, scheduled, description, pulled, protected: isKept }: Backup,
+): JSX.Element {
   return twoLines(
     <span title={`Backup ${name}`}>
       {dateText(taken)} {isKept && <span class="badge info">Protected</span>}
@@ -257,6 +260,7 @@ function takenOf({ name, taken, job, scheduled, description, protected: isKept }
     <>
       <Ago time={taken} />
       {job ? `, job ${job}` : scheduled && ", scheduled"}
+      {pulled && `, from ${pulled.source}`}
       {description && ` · ${description}`}
     </>,
   );

@@ -2,6 +2,7 @@
 import type { RemedyControls } from "../../../page/parts/remedy_control.ts";
 import { form, rowButton, screen } from "../../../page/remedies/kinds.ts";
 import { ADD_TARGET } from "./backup_targets.tsx";
+import { INVITE_VAULT } from "./vault_forms.ts";
 
 export const REMEDIES: RemedyControls = {
   "backup job set": rowButton("Backup jobs", "backups/jobs", "Edit"),
@@ -11,4 +12,9 @@ export const REMEDIES: RemedyControls = {
   "backup target check": rowButton("Check target", "backups/targets", "Check"),
   "backup target set": rowButton("Edit target", "backups/targets", "Edit"),
   "backup update --protected": screen("Backups", "backups/list"),
+  "vault accept": rowButton("Review VMs", "backups/vaults", "Show VMs"),
+  "vault invite": form(INVITE_VAULT),
+  "vault list": screen("Vaults", "backups/vaults"),
+  "vault pull": rowButton("Pull now", "backups/vaults", "Pull"),
+  "vault update": rowButton("Edit source", "backups/vaults", "Edit"),
 };

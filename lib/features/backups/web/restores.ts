@@ -17,7 +17,7 @@ import { cluster } from "../../../page/live/store.ts";
 import { advise, creating, readVm, updating } from "../../../page/actions/definitions.ts";
 import type { Net } from "../../../model/vm.ts";
 
-export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth">;
+export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth" | "original_off">;
 
 export function restoringInPlace(
   backup: Backup,

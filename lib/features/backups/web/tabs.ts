@@ -4,6 +4,7 @@ import { lazy } from "../../../page/parts/lazy.tsx";
 import { ADD_JOB, BackupJobs } from "./backup_jobs.tsx";
 import { ADD_TARGET, BackupTargets } from "./backup_targets.tsx";
 import { REMEDIES } from "./remedies.ts";
+import { ADD_SOURCE, INVITE_VAULT } from "./vault_forms.ts";
 
 const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
 const VmBackups = lazy(async () => (await import("./backups.tsx")).VmBackups);
@@ -36,6 +37,15 @@ export const TABS: FeatureTabs = {
       keywords: "offsite restic S3 SFTP fetch",
       needs: "admin",
       forms: [[ADD_TARGET, "backup target add"]],
+    },
+    {
+      path: "backups/vaults",
+      title: "Vaults",
+      Screen: lazy(async () => (await import("./vaults.tsx")).Vaults),
+      command: "vault list",
+      keywords: "ransomware immutable pull source",
+      needs: "admin",
+      forms: [[INVITE_VAULT, "vault invite"], [ADD_SOURCE, "vault add"]],
     },
   ],
   vmTabs: [{ path: "backups", title: "Backups", Screen: VmBackups }],

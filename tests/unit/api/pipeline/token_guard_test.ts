@@ -170,8 +170,15 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     // No token opens the operations between clusters. They all check a remote's key in the same place.
     await blue.isRefused(`POST /replication/vms/${live}/release`, {}, /key of a remote/, 401);
     await blue.isRefused(`POST /replication/vms/${own}/discard`, { generation: 1 }, /key of a remote/, 401);
+    await blue.isRefused("POST /vault/catalog", {}, /key of a vault/, 401);
+    await blue.isRefused(
+      `POST /vault/vms/${live}/backup`,
+      { name: "20260101-000000", id: live },
+      /key of a vault/,
+      401,
+    );
     for (const { line, access, query, json, responses } of routes) {
-      if (access === "public" && line.startsWith("POST /replication/")) continue;
+      if (access === "public" && /^POST \/(replication|vault)\//.test(line)) continue;
       if (access === "viewer" || access === "public") {
         const types = Object.values(responses).flatMap(({ content = {} }) => Object.keys(content));
         assert.deepEqual(

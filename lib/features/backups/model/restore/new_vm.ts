@@ -51,7 +51,12 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
   // In the VM's older files, a path must not come to mean another of its disks.
   const formerPaths = name === undefined ? disksOfThen(backup).map(({ path }) => path) : [];
   const directory = name ?? directoryName(vmdef.name);
-  const whole = withoutUntrusted(withNewFiles(own, disks, choice.pool, directory, formerPaths));
+  const placed = withNewFiles(own, disks, choice.pool, directory, formerPaths);
+  // Here, the paths of another cluster's CDs and shared disks may be anybody's data.
+  const foreign = backup.pulled
+    ? disks.filter((disk) => disk.path && !disk.backup).map(({ path }) => path)
+    : [];
+  const whole = withoutUntrusted(withoutMedia(placed, foreign));
   const custom = [...own.custom.filter((field) => added.every(({ name }) => name !== field.name)), ...added];
   return {
     vmdef: withNeededLimits({
@@ -66,6 +71,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
       ...partialNotes(source, choice),
       ...doubtNotes(source),
       ...skippedDisks(backup).map((path) => `${quoteIfNeeded(path)} is left out: it has skip-backup`),
+      ...foreign.map((path) => `${quoteIfNeeded(path)} is left out: it is a file of another cluster`),
       ...whole.notes,
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`

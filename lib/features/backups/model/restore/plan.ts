@@ -31,6 +31,8 @@ export interface DiskChoice {
   readonly bandwidth?: number | undefined;
   /** The VM is isolated from all networks. Its definition does not show that. */
   readonly isolated?: boolean | undefined;
+  /** A VM only comes back from a vault as itself if the user vouches for this. */
+  readonly original_off?: boolean | undefined;
 }
 
 export interface RestorePlan {

@@ -1,0 +1,165 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { Buffer } from "node:buffer";
+import { VirtxError } from "../../../../model/error.ts";
+import { msg, safe } from "../../../../model/message.ts";
+import { STATE_FILES } from "../../../../model/storage/backup.ts";
+import { inOrder } from "../../../../model/storage/backup_order.ts";
+import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames.ts";
+import { endOf, isAllZero } from "../../../../model/storage/disk_ranges.ts";
+import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
+import { diskFile, foldedFile } from "../../../../storage/backups/layout.ts";
+import type { SourceBackup } from "../../model/vault.ts";
+import {
+  CATALOG_BACKUPS_MAX,
+  CATALOG_PAGE_VMS,
+  type Description,
+  DIGEST_BYTES,
+  WINDOW_BYTES,
+} from "../../schema/vault_protocol.ts";
+import { type Cluster, clustersOf, digestOf } from "./cluster_digests.ts";
+import type {
+  Catalog,
+  Extents,
+  ExtentsRequest,
+  ReadRequest,
+  SourceReader,
+  StateRequest,
+} from "./source_reader.ts";
+
+interface Options {
+  readonly store: BackupStore;
+  /** This cluster's CAs, as PEM. */
+  readonly authorities: () => string;
+  /** The pools whose backups this host cannot list although nothing hangs. */
+  readonly outOfSight: () => Promise<readonly string[]>;
+}
+
+/** Reads this cluster's backups for its vaults. */
+export class BackupExports implements SourceReader {
+  readonly #o: Options;
+
+  constructor(options: Options) {
+    this.#o = options;
+  }
+
+  async catalog(after: string = ""): Promise<Catalog> {
+    const { store, authorities, outOfSight } = this.#o;
+    const { answering, hung } = await store.probe();
+    const remaining = [...await store.vms(answering)].filter((vm) => vm > after).sort();
+    const page = remaining.slice(0, CATALOG_PAGE_VMS);
+    const items = await Array.fromAsync(page, async (vm) => {
+      const histories = await Promise.all(answering.map((pool) => store.history(vm, pool)));
+      const history = inOrder(histories.flat(), ({ follows }) => follows).filter(({ vmName }) => vmName);
+      const backups = history.slice(-CATALOG_BACKUPS_MAX).map(({ name, id }) => ({ name, id }));
+      return { vm, name: oneLine(String(history.at(-1)?.vmName)), backups };
+    });
+    return {
+      authorities: authorities(),
+      items: items.filter(({ backups }) => backups.length > 0),
+      missing: [...new Set([...hung, ...await outOfSight()])],
+      next: remaining.length > page.length ? page.at(-1) : undefined,
+    };
+  }
+
+  async describe(vm: string, key: SourceBackup): Promise<Description> {
+    const backup = await this.#find(vm, key);
+    const [shown] = await this.#o.store.describe([backup]);
+    if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${key.name} has expired`);
+    if (shown.flaw !== "") throw new VirtxError("conflict", shown.flaw);
+    const { taken, consistency, vmdef, associations, disks, checksums, omittedFiles } = backup.manifest;
+    const files = STATE_FILES.filter((file) => checksums ? checksums[file] : backup.files?.includes(file));
+    return {
+      taken,
+      consistency,
+      vmdef: JSON.stringify(vmdef),
+      associations: associations && JSON.stringify(associations),
+      disks: disks.map(({ path, id, bytes }) => ({ path, id, bytes })),
+      state: files.map((file) => ({ file, checksum: checksums?.[file]?.sha256 })),
+      omitted: omittedFiles?.slice(0, 16),
+      doubt: shown.doubt && oneLine(shown.doubt),
+    };
+  }
+
+  async extents(vm: string, { backup: key, disk, offset, since }: ExtentsRequest): Promise<Extents> {
+    const { store } = this.#o;
+    const backup = await this.#find(vm, key);
+    const { path, bytes } = diskOf(backup, disk);
+    const window = { offset, length: Math.max(0, Math.min(WINDOW_BYTES, bytes - offset)) };
+    // The vault has paired the disks by itself. Changes only apply to the very disk that they build on.
+    const base = since &&
+      (await store.chain(backup, path)).find((link) =>
+        link.backup.manifest.id === since.id &&
+        [diskFile(since.disk), foldedFile(since.disk)].includes(link.name)
+      );
+    return { incremental: !!base, items: await store.extents(backup, path, window, base?.backup.name) };
+  }
+
+  async read(
+    vm: string,
+    { backup: key, disk, ranges, digests }: ReadRequest,
+  ): Promise<Uint8Array<ArrayBuffer>> {
+    const backup = await this.#find(vm, key);
+    const { path, bytes } = diskOf(backup, disk);
+    if (ranges.some((range) => endOf(range) > bytes)) {
+      throw new VirtxError("invalid", msg`the disk has only ${bytes} bytes`);
+    }
+    const known = Buffer.from(digests ?? "", "base64");
+    const data = await this.#o.store.bytes(backup, path, ...ranges);
+    const isKnown = (cluster: Cluster, index: number): boolean =>
+      known.length > 0 &&
+      known.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES).equals(digestOf(cluster));
+    const frames = framesOf(
+      [...clustersOf(ranges, data)].filter((cluster, index) => !isKnown(cluster, index)),
+    );
+    data.buffer.transfer(0); // frees it without waiting for the collector
+    return frames;
+  }
+
+  async state(vm: string, { backup, file }: StateRequest): Promise<Uint8Array<ArrayBuffer>> {
+    const content = await this.#o.store.readState(await this.#find(vm, backup), file);
+    if (content === undefined) throw new VirtxError("not_found", msg`it has no ${safe(file)}`);
+    return content;
+  }
+
+  /** A pull goes on with a backup that has expired meanwhile, as long as its files are there. */
+  async #find(vm: string, { name, id }: SourceBackup): Promise<StoredBackup> {
+    const { store } = this.#o;
+    let failure: unknown;
+    for (const pool of store.pools) {
+      const backup = await store.read({ vm, pool, name }).catch((error) => void (failure ??= error));
+      if (backup?.manifest.id === id) return backup;
+    }
+    throw failure ?? new VirtxError("no_such_backup", msg`backup ${name} is gone`);
+  }
+}
+
+function diskOf(backup: StoredBackup, index: number): StoredBackup["manifest"]["disks"][number] {
+  const disk = backup.manifest.disks[index];
+  if (disk === undefined) throw new VirtxError("invalid", msg`it has no disk ${index}`);
+  return disk;
+}
+
+/** Neighbours of the same kind share a frame, so that the vault writes them at once. */
+function framesOf(clusters: readonly Cluster[]): Uint8Array<ArrayBuffer> {
+  const body = new Uint8Array(clusters.reduce((sum, { length }) => sum + HEADER_BYTES + length, 0));
+  let frame: { readonly at: number; readonly offset: number; readonly isZero: boolean } | undefined;
+  let end = 0;
+  let used = 0;
+  for (const { offset, length, data } of clusters) {
+    const isZero = isAllZero(data);
+    if (frame?.isZero !== isZero || offset !== end) {
+      frame = { at: used, offset, isZero };
+      used += HEADER_BYTES;
+    }
+    end = offset + length;
+    writeHeader(body, frame.at, { offset: frame.offset, length: end - frame.offset }, isZero);
+    if (isZero) continue;
+    body.set(data, used);
+    used += length;
+  }
+  return body.subarray(0, used);
+}
+
+function oneLine(text: string): string {
+  return text.replace(/\p{Cc}/gu, " ").slice(0, 1_000);
+}

@@ -1,0 +1,219 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { errorDetail, isAway, VirtxError } from "../../../../model/error.ts";
+import { joined, type MessageLike, msg } from "../../../../model/message.ts";
+import { onStorage } from "../../../../posix/storage_error.ts";
+import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
+import { pendingBackups, type SourceBackup } from "../../model/vault.ts";
+import { RECEIPT_VMS_MAX } from "../../schema/vault_protocol.ts";
+import type { PullOptions, PullResult, Source } from "../../schema/vaults.ts";
+import type { Track } from "../plans.ts";
+import { receiveBackup } from "./arrival.ts";
+import { discardDraft, draftOf } from "./drafts.ts";
+import { type HeldVm, Holding } from "./holdings.ts";
+import type { SourceConnection } from "./link.ts";
+import type { VaultSite } from "./site.ts";
+import type { Catalog } from "./source_reader.ts";
+
+/** No source has more. A list that goes on is not read to its end. */
+const VMS_MAX = 100_000;
+const FAILURES_SHOWN = 3;
+/** For how long a verified base need not be read again before others are pruned. */
+const BASES_TRUSTED_MS = 7 * 86_400_000;
+
+type ListedVm = Catalog["items"][number];
+
+export interface PullRequest {
+  readonly source: Source;
+  readonly link: SourceConnection;
+  readonly options: PullOptions;
+  /** What the vault holds, by VM. The pull keeps it current. */
+  readonly held: Map<string, HeldVm>;
+  readonly control: OperationControl;
+  /** Gets the source's present CAs. */
+  readonly onAuthorities: (authorities: string) => Promise<void>;
+}
+
+/** One pull from a source: fetches its new backups VM by VM, and then applies the vault's retention. */
+export class Pull {
+  readonly #site: VaultSite;
+  readonly #request: PullRequest;
+  readonly #failures: MessageLike[] = [];
+  #pulled = 0;
+  #pruned = 0;
+
+  constructor(site: VaultSite, request: PullRequest) {
+    this.#site = site;
+    this.#request = request;
+  }
+
+  /** One VM that fails keeps no other out. @throws VirtxError conflict: some have failed; as the link */
+  async run(): Promise<PullResult> {
+    const { link, options: { vms: wanted }, held } = this.#request;
+    const listed = new Set<string>();
+    const unmatched = new Set(wanted);
+    const missing = new Set<string>();
+    for await (const page of this.#pages()) {
+      for (const pool of page.missing) if (missing.size < FAILURES_SHOWN) missing.add(pool);
+      for (const entry of page.items) {
+        listed.add(entry.vm);
+        if (wanted && !wanted.includes(entry.vm) && !wanted.includes(entry.name)) continue;
+        unmatched.delete(entry.vm);
+        unmatched.delete(entry.name);
+        await this.#forVm(entry.vm, entry.name, () => this.#pullVm(entry));
+      }
+    }
+    for (const name of unmatched) this.#failures.push(msg`the source has no backup of "${name}"`);
+    for (const pool of missing) this.#failures.push(msg`the source's host cannot read its pool ${pool}`);
+    // The backups of a VM that is not listed may be in a pool that is missing.
+    const unlisted = wanted || missing.size > 0 ? [] : [...held.values()].filter(({ vm }) => !listed.has(vm));
+    for (const { vm, name } of unlisted) await this.#forVm(vm, name, () => this.#noteVanished(vm));
+    const items = [...held.values()].filter(({ backups }) => backups > 0)
+      .map(({ vm, taken, tested, passed }) => ({ vm, taken, tested, passed }));
+    await link.sendReceipt({ items: items.slice(0, RECEIPT_VMS_MAX), more: items.length > RECEIPT_VMS_MAX });
+    if (this.#failures.length > 0) throw new VirtxError("conflict", this.#failureText());
+    return { pulled: this.#pulled, bytes: link.bytes, pruned: this.#pruned };
+  }
+
+  async *#pages(): AsyncGenerator<Catalog> {
+    const { link, onAuthorities } = this.#request;
+    let after: string | undefined;
+    let count = 0;
+    do {
+      const page = await link.catalog(after);
+      count += Math.max(1, page.items.length);
+      if (count > VMS_MAX || page.next !== undefined && page.next <= (after ?? "")) {
+        throw new VirtxError("conflict", msg`the source's list of VMs has no end`);
+      }
+      if (after === undefined) await onAuthorities(page.authorities);
+      yield page;
+      after = page.next;
+    } while (after !== undefined);
+  }
+
+  async #forVm(vm: string, name: string, work: () => Promise<void>): Promise<void> {
+    const { control: { signal } } = this.#request;
+    try {
+      await onStorage(msg`VM "${name.slice(0, 64) || vm}"`, work);
+    } catch (error) {
+      if (!(error instanceof VirtxError) || signal.aborted || isAway(error)) throw error;
+      this.#failures.push(errorDetail(error));
+    } finally {
+      await this.#read(vm);
+    }
+  }
+
+  async #pullVm({ vm, backups }: ListedVm): Promise<void> {
+    const { store } = this.#site;
+    const { source, options: { latest } } = this.#request;
+    const holding = await this.#read(vm);
+    await holding.markListed(true);
+    try {
+      await (latest ? this.#pullLatest(holding, backups) : this.#pullPending(holding, backups));
+      await discardDraft(store, draftOf(source, vm));
+    } finally {
+      // Also after a failure, since a full quota only ends by this.
+      if (!latest && !this.#request.control.signal.aborted) await this.#prune(vm);
+    }
+  }
+
+  async #pullPending(holding: Holding, listed: readonly SourceBackup[]): Promise<void> {
+    let refusal: unknown;
+    for (
+      const backup of pendingBackups(
+        listed,
+        holding.sound.map(({ pulled }) => pulled),
+        this.#site.clock(),
+      )
+    ) {
+      try {
+        await this.#receive(holding.vm, backup, false);
+        refusal = undefined;
+      } catch (error) {
+        // A backup that is damaged or gone at the source must not keep the later ones out.
+        if (!isAboutBackup(error) || this.#request.control.signal.aborted) throw error;
+        if (error.code !== "no_such_backup") refusal = VirtxError.wrap(error, msg`backup ${backup.name}`);
+      }
+    }
+    if (refusal) throw refusal;
+  }
+
+  async #pullLatest({ vm, sound }: Holding, listed: readonly SourceBackup[]): Promise<void> {
+    const { before } = this.#request.options;
+    for (const backup of listed.filter(({ name }) => !before || name < before).reverse()) {
+      if (sound.some(({ pulled }) => pulled.id === backup.id)) return;
+      try {
+        if (await this.#receive(vm, backup, true)) return;
+      } catch (error) {
+        if (!isAboutBackup(error) || this.#request.control.signal.aborted) throw error;
+        this.#request.control.warn(
+          msg`backup ${backup.name} of VM "${vm}" is left out: ${errorDetail(error)}`,
+        );
+      }
+    }
+    throw new VirtxError("conflict", msg`the source has no such backup that is neither damaged nor suspect`);
+  }
+
+  /** Returns false for a suspect backup that a user has not asked for. */
+  async #receive(vm: string, backup: SourceBackup, isChosen: boolean): Promise<boolean> {
+    const { inventory, backups } = this.#site;
+    const { source, link: reader, held, control } = this.#request;
+    const description = await reader.describe(vm, backup);
+    if (isChosen && description.doubt) return false;
+    // The source could otherwise slip its own data in as the latest backup of any VM that runs here.
+    if (inventory.vm(vm) && !isChosen) {
+      throw new VirtxError("duplicate", msg`this server has a VM with its UUID`);
+    }
+    const othersMiB = held.values().reduce((sum, other) => other.vm === vm ? sum : sum + other.size, 0);
+    const holding = await this.#read(vm);
+    await receiveBackup(this.#site, { reader, holding, backup, description, othersMiB, isChosen, control });
+    this.#pulled++;
+    const arrived = (await this.#read(vm)).backups.filter(({ pulled }) => pulled.id === backup.id);
+    await backups.restorability.review(vm, source.pool, arrived.map(({ shown }) => shown));
+    return true;
+  }
+
+  async #prune(vm: string): Promise<void> {
+    const { backups } = this.#site;
+    const { source, control } = this.#request;
+    let holding = await this.#read(vm);
+    if (holding.unretained.length > 0) {
+      // Nothing is pruned until the backups that stay have been read back intact.
+      const dropped = new Set(holding.unretained);
+      const kept = holding.backups.map(({ stored }) => stored).filter((backup) => !dropped.has(backup));
+      await backups.scrub(vm, kept, control, "review", BASES_TRUSTED_MS);
+      const before = holding = await this.#read(vm);
+      for (const { pool, name } of holding.unretained) await backups.folds.expire(vm, pool, [name]);
+      holding = await this.#read(vm);
+      this.#pruned += before.backups.length - holding.backups.length;
+    }
+    const inThisPull: Track = (_op, _vm, work) => work(control);
+    if (holding.alert === "") await backups.folds.foldDue(vm, source.pool, inThisPull);
+  }
+
+  async #noteVanished(vm: string): Promise<void> {
+    const { store, log } = this.#site;
+    const { source } = this.#request;
+    await discardDraft(store, draftOf(source, vm));
+    if (await (await this.#read(vm)).markListed(false)) {
+      log.warn("a source has lost all backups of a VM", { source: source.name, vm });
+    }
+  }
+
+  async #read(vm: string): Promise<Holding> {
+    const { source, held } = this.#request;
+    const holding = await Holding.read(this.#site.store, source, vm);
+    if (holding.backups.length + holding.draftMiB > 0) held.set(vm, holding.summary);
+    else held.delete(vm);
+    return holding;
+  }
+
+  #failureText(): MessageLike {
+    const more = this.#failures.length - FAILURES_SHOWN;
+    return joined([...this.#failures.slice(0, FAILURES_SHOWN), ...more > 0 ? [msg`${more} more`] : []], "; ");
+  }
+}
+
+/** Whether only this one backup is at fault, so that another may do. */
+function isAboutBackup(error: unknown): error is VirtxError {
+  return error instanceof VirtxError && ["conflict", "no_such_backup", "invalid"].includes(error.code);
+}

@@ -1,0 +1,298 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
+import { logFailure } from "../../../../diagnostics/defect.ts";
+import type { Fault } from "../../../../diagnostics/health.ts";
+import type { Mode } from "../../../../model/dry_run.ts";
+import { errorDetail, VirtxError } from "../../../../model/error.ts";
+import { messageAt, type MessageLike, msg, safe, withFields } from "../../../../model/message.ts";
+import { onStorage } from "../../../../posix/storage_error.ts";
+import { RETRY_MS } from "../../../../scheduler/jobs/deferrals.ts";
+import { timeText } from "../../../../scheduler/jobs/timing.ts";
+import { inBackground } from "../../../../std/background.ts";
+import { KeyedMutex } from "../../../../std/mutex.ts";
+import { alsoAbortedBy, notify } from "../../../../std/notices.ts";
+import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
+import type { PullOptions, PullResult, Source, StoredVault } from "../../schema/vaults.ts";
+import type { CheckRule, Track } from "../plans.ts";
+import { type HeldVm, Holding } from "./holdings.ts";
+import { Pull } from "./pull.ts";
+import type { VaultSite } from "./site.ts";
+
+/**
+ * How often the backups are looked at while no pull does, for what users have deleted or drills have found.
+ */
+const SURVEY_MS = 3_600_000;
+const VERIFY_MS = 7 * 86_400_000;
+const ALERTS_SHOWN = 3;
+
+/** What a pull leaves in the slot of its source. */
+const NoteSchema = z.object({
+  /** When the last pull ended, and when one last succeeded. */
+  attempted: z.number(),
+  pulled: z.number(),
+  error: z.string(),
+  error_fields: z.any().optional(),
+}).catch({ attempted: 0, pulled: 0, error: "" });
+export type PullNote = z.infer<typeof NoteSchema>;
+
+/** The name of the cluster secret with the credential for a source. */
+export function credentialSecret({ id }: Pick<Source, "id">): string {
+  return `vault:${id}`;
+}
+
+export function sourceIn(vault: StoredVault | undefined): Source | undefined {
+  return vault?.source && { ...vault.source, name: vault.name, id: vault.id };
+}
+
+/** Pulls from the sources of this host when they are due or on request, and reports their problems. */
+export class Puller {
+  readonly #site: VaultSite;
+  /** All of these are by the ID of the source. */
+  readonly #surveys = new Map<string, { readonly held: Map<string, HeldVm>; readonly at: number }>();
+  readonly #locks = new KeyedMutex();
+  readonly #reported = new Set<string>();
+  readonly #stops = new Map<string, AbortController>();
+
+  constructor(site: VaultSite) {
+    this.#site = site;
+  }
+
+  /** Begins the pulls that are due, and does not wait for them. */
+  async tick(track: Track): Promise<void> {
+    const { clock, log, work } = this.#site;
+    const sources = this.#ownSources();
+    for (const id of this.#reported) if (sources.every((source) => source.id !== id)) this.#forget(id);
+    for (const source of sources) {
+      const { attempted, error } = await this.#report(source);
+      const everyMs = Math.min(1_000 * source.every, error ? RETRY_MS : Infinity);
+      const isDue = everyMs > 0 && Math.abs(clock() - attempted) >= everyMs;
+      if (!isDue || work.isClosing || this.#locks.isLocked(source.id)) continue;
+      const objects = [{ kind: "vault", name: source.name }];
+      const pulling = track(
+        "VaultPull",
+        crypto.randomUUID(),
+        (control) => this.pull(source.name, {}, control),
+        objects,
+      );
+      inBackground(
+        pulling.catch((error) =>
+          logFailure(log, "warn", "a pull has failed", error, { source: source.name })
+        ),
+      );
+    }
+  }
+
+  /** It waits for a pull that is under way, which may have passed a backup that the caller wants. */
+  async pull(name: string, options: PullOptions, given: OperationControl): Promise<PullResult> {
+    const { work } = this.#site;
+    const { id } = await this.checkPull(name, options);
+    const stop = this.#stops.getOrInsertComputed(id, () => new AbortController());
+    const signal = alsoAbortedBy(given.signal, work.closing, stop.signal);
+    const control: OperationControl = {
+      signal,
+      begun: () => given.begun(),
+      follow: (source) => given.follow(source),
+      warn: (warning) => given.warn(warning),
+      stoppedEarly: () => given.stoppedEarly(),
+    };
+    if (this.#locks.isLocked(id)) notify(given.signal, { waitsFor: "another pull" });
+    const run = async (): Promise<PullResult> => {
+      notify(given.signal, { waitsFor: undefined });
+      const source = await this.source(name);
+      try {
+        return await this.#pull(source, options, control);
+      } catch (error) {
+        if (!signal.aborted) throw error;
+        throw new VirtxError("cancelled", msg`it was cancelled; the next pull goes on from there`, {
+          cause: error,
+        });
+      } finally {
+        if (!stop.signal.aborted) await this.#report(source);
+      }
+    };
+    return await onStorage(msg`Cannot pull from "${name}"`, () => work.awaited(this.#locks.run(id, run)));
+  }
+
+  /** Ends the pulls from a source that was deleted, and its problems. */
+  async stop({ id }: Source): Promise<void> {
+    this.#stops.get(id)?.abort();
+    this.#stops.delete(id);
+    await this.#locks.run(id, () => Promise.resolve(this.#forget(id)));
+  }
+
+  /** The dry run, which contacts nobody. */
+  async checkPull(name: string, { latest, before }: PullOptions): Promise<Source> {
+    if (before !== undefined && !latest) {
+      throw new VirtxError("invalid", msg`A limit on the names only applies to the latest backups`);
+    }
+    return await this.source(name);
+  }
+
+  /** Ends the alerts of VMs, so that retention applies to them again. */
+  async accept(name: string, vms: readonly string[], { isDryRun }: Mode = {}): Promise<void> {
+    const { store, log } = this.#site;
+    const source = await this.source(name);
+    await onStorage(msg`Cannot accept backups from "${name}"`, async () => {
+      const holdings = await Array.fromAsync(vms, (vm) => Holding.read(store, source, vm));
+      const unknown = holdings.find(({ backups }) => backups.length === 0);
+      if (unknown) throw new VirtxError("no_such_backup", msg`there are none of VM "${unknown.vm}"`);
+      if (isDryRun) return;
+      for (const holding of holdings) {
+        await holding.accept();
+        this.#surveys.get(source.id)?.held.set(
+          holding.vm,
+          (await Holding.read(store, source, holding.vm)).summary,
+        );
+      }
+      log.info("alerts of a vault accepted", { source: name, count: vms.length });
+      await this.#report(source);
+    });
+  }
+
+  /** @throws VirtxError not_found */
+  async source(name: string): Promise<Source> {
+    const vault = await this.#site.vaults.of(name);
+    const source = sourceIn(vault);
+    if (source) return source;
+    const why = vault
+      ? msg`"${name}" is a vault of this cluster, so run this there`
+      : msg`There is no source "${name}"`;
+    throw new VirtxError("not_found", msg`${why}; see [virtx vault list]`);
+  }
+
+  async noteOf({ id }: Source): Promise<PullNote> {
+    return NoteSchema.parse((await this.#site.backupServices.slots.read(slotOf(id))).note);
+  }
+
+  /** What the vault holds of a source, by VM. While a pull is under way, that keeps it current. */
+  async held(source: Source, maxAgeMs: number): Promise<Map<string, HeldVm>> {
+    const known = this.#surveys.get(source.id);
+    const isCurrent = known && (this.#locks.isLocked(source.id) || performance.now() - known.at < maxAgeMs);
+    if (isCurrent) return known.held;
+    const held = await this.#survey(source);
+    if (!this.#locks.isLocked(source.id)) this.#surveys.set(source.id, { held, at: performance.now() });
+    return held;
+  }
+
+  /** The VMs whose backups are verified or booted regularly. */
+  rules(kind: "verify" | "test"): ReadonlyMap<string, CheckRule> {
+    return new Map(
+      this.#ownSources().flatMap((source) => {
+        const everyMs = kind === "test" ? 1_000 * source.test : VERIFY_MS;
+        const vms = everyMs > 0 ? [...this.#surveys.get(source.id)?.held.values() ?? []] : [];
+        return vms.filter(({ backups }) => backups > 0)
+          .map(({ vm, name }) => [vm, { everyMs, label: `"${name}" from "${source.name}"` }] as const);
+      }),
+    );
+  }
+
+  async #pull(source: Source, options: PullOptions, control: OperationControl): Promise<PullResult> {
+    const { backupServices: { slots }, connect, vaults, clock } = this.#site;
+    await using slot = await slots.take(slotOf(source.id));
+    if (!slot) throw new VirtxError("conflict", msg`another host is still pulling from it`);
+    const note = NoteSchema.parse(slot.note);
+    // A pull of some backups says nothing about the others.
+    const isWhole = options.vms === undefined && !options.latest || source.every === 0;
+    try {
+      const held = await this.#survey(source);
+      this.#surveys.set(source.id, { held, at: performance.now() });
+      using link = connect({ ...source, credential: await this.#credential(source), signal: control.signal });
+      const onAuthorities = async (authorities: string): Promise<void> => {
+        if (authorities === source.authorities) return;
+        await vaults.change(
+          source.name,
+          (now) =>
+            now?.id === source.id && now.source?.authorities === source.authorities
+              ? { ...now, source: { ...now.source, authorities } }
+              : now,
+        );
+      };
+      const result = await new Pull(this.#site, { source, link, options, held, control, onAuthorities })
+        .run();
+      if (isWhole) slot.note = { attempted: clock(), pulled: clock(), error: "" };
+      return result;
+    } catch (error) {
+      // After a restart the pull goes on at once, and after a user's cancellation at its next time.
+      if (isWhole && !this.#site.work.isClosing) {
+        const failure = control.signal.aborted ? {} : withFields("error", errorDetail(error));
+        slot.note = { ...note, attempted: clock(), ...failure };
+      }
+      throw error;
+    }
+  }
+
+  async #survey(source: Source): Promise<Map<string, HeldVm>> {
+    const { store } = this.#site;
+    const held = new Map<string, HeldVm>();
+    for (const vm of await store.vms(store.pools)) {
+      const holding = await Holding.read(store, source, vm);
+      if (holding.backups.length + holding.draftMiB > 0) held.set(vm, holding.summary);
+    }
+    return held;
+  }
+
+  async #credential(source: Source): Promise<string> {
+    const { stored } = this.#site.backupServices.secrets;
+    await stored?.refresh();
+    const secret = await stored?.reveal((items) =>
+      items.find(({ name }) => name === credentialSecret(source))
+    );
+    if (secret) return secret.value;
+    throw new VirtxError("conflict", msg`its key is missing; run [remote virtx vault invite] at the source`);
+  }
+
+  async #report(source: Source): Promise<PullNote> {
+    const { health, clock } = this.#site;
+    const note = await this.noteOf(source);
+    const vms = [...(await this.held(source, SURVEY_MS)).values()];
+    const arrived = vms.reduce((latest, vm) => Math.max(latest, vm.arrived), 0);
+    const isSilent = source.every > 0 && source.expect > 0 &&
+      clock() - Math.max(arrived, source.added) > 1_000 * source.expect;
+    const reasons: Readonly<Record<VaultProblem, MessageLike | false>> = {
+      vault_pull_failed: note.error !== "" &&
+        msg`the last pull from "${source.name}" has failed: ${messageAt(note, "error")}`,
+      vault_source_silent: isSilent &&
+        msg`no backup has arrived from "${source.name}" since ${safe(timeText(arrived || source.added))}`,
+      vault_backups_suspect: alertsText(source, vms.filter(({ alert }) => alert !== "")),
+    };
+    this.#reported.add(source.id);
+    for (const code of PROBLEMS) {
+      const reason = reasons[code];
+      if (reason) {
+        health?.report(`${code} ${source.id}`, { code, subject: `object:vaults/${source.name}`, reason });
+      } else health?.clear(`${code} ${source.id}`);
+    }
+    return note;
+  }
+
+  #forget(id: string): void {
+    this.#reported.delete(id);
+    this.#surveys.delete(id);
+    for (const code of PROBLEMS) this.#site.health?.clear(`${code} ${id}`);
+  }
+
+  #ownSources(): readonly Source[] {
+    const { vaults, hostUuid } = this.#site;
+    return [...vaults.cached.values()].flatMap((vault) => sourceIn(vault) ?? []).filter(({ host }) =>
+      host === hostUuid
+    );
+  }
+}
+
+const PROBLEMS = [
+  "vault_pull_failed",
+  "vault_source_silent",
+  "vault_backups_suspect",
+] as const satisfies Fault["code"][];
+type VaultProblem = (typeof PROBLEMS)[number];
+
+function alertsText({ name }: Source, vms: readonly HeldVm[]): MessageLike | false {
+  if (vms.length === 0) return false;
+  const shown = vms.slice(0, ALERTS_SHOWN).map((vm) => `"${vm.name}": ${vm.alert}`).join("; ");
+  const more = vms.length > ALERTS_SHOWN ? msg`; and ${vms.length - ALERTS_SHOWN} more` : "";
+  return msg`source "${name}" may be under attack, so these VMs are not pruned: ${shown}${more}`;
+}
+
+function slotOf(id: string): string {
+  return `vault source ${id}`;
+}
