@@ -180,6 +180,27 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     load: () => import("./backup_update.ts"),
   },
   {
+    path: ["backup", "protect"],
+    summary: "Keep a backup from retention and deletion",
+    description: "An administrator can end that again, so it guards against mistakes, not against a thief. " +
+      "For that, see virtx vault invite.",
+    arguments: [OF_VM, LATEST],
+    flags: [{ name: "note", value: "<text>", summary: "Why it is kept" }],
+    examples: [{
+      command: 'virtx backup protect web2 --note "before the upgrade"',
+      summary: "The latest one",
+    }],
+    load: async () => ({ run: (await import("./backup_update.ts")).protect }),
+  },
+  {
+    path: ["backup", "unprotect"],
+    summary: "Let retention and users delete a protected backup again",
+    arguments: [OF_VM, { ...LATEST, summary: "The backup name (default: the only protected one)" }],
+    flags: [{ name: "note", value: "<text>", summary: "Replaces its note; an empty one removes it" }],
+    examples: [{ command: "virtx backup unprotect web2", summary: "Its only protected backup" }],
+    load: async () => ({ run: (await import("./backup_update.ts")).unprotect }),
+  },
+  {
     path: ["backup", "delete"],
     destroys: "the backups",
     derives: { verbs: ["get"], what: "backup", missing: "no_such_backup", keyLength: 2 },
