@@ -19,6 +19,7 @@ import { HOST_FACTS_CLI } from "./host_facts/cli.ts";
 import { SUPPORT_BUNDLE_CLI } from "./support_bundle/cli.ts";
 import { ISOLATION_CLI } from "./isolation/cli.ts";
 import { BOTTLENECKS_CLI } from "./bottlenecks/cli.ts";
+import { REPORT_CLI } from "./report/cli.ts";
 import { SEARCH_CLI } from "./search/cli.ts";
 
 /** The features of the CLI, in the order of their lines in `vm get`. */
@@ -41,6 +42,7 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   SUPPORT_BUNDLE_CLI,
   HOST_FACTS_CLI,
   SEARCH_CLI,
+  REPORT_CLI,
   TEAMS_CLI,
   ACCOUNTS_CLI,
 ];

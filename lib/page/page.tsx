@@ -18,6 +18,7 @@ import { ADOPTION_WEB } from "../features/adoption/web/index.ts";
 import { CLUSTER_TEST_WEB } from "../features/cluster_test/web/index.ts";
 import { HOST_FACTS_WEB } from "../features/host_facts/web/index.ts";
 import { SUPPORT_BUNDLE_WEB } from "../features/support_bundle/web/index.ts";
+import { REPORT_WEB } from "../features/report/web/index.ts";
 import { SNAPSHOT_LIST_WEB } from "../features/snapshot_list/web/index.ts";
 
 /** The features of the web UI, in the order of the navigation. */
@@ -26,6 +27,7 @@ const FEATURES: readonly WebFeature[] = [
   REPLICATION_WEB,
   SNAPSHOT_JOBS_WEB,
   SNAPSHOT_LIST_WEB,
+  REPORT_WEB,
   NETWORKS_WEB,
   HA_WEB,
   NOTIFICATIONS_WEB,

@@ -25,6 +25,7 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/notifications/notifications",
   "features/opentofu/provider",
   "features/replication/replication",
+  "features/report/vault",
   "features/search/notes",
   "features/snapshot_jobs/snapshot_jobs",
   "features/snapshot_list/sizes",

@@ -2,6 +2,7 @@
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { ask } from "../../../page/live/api.ts";
+import { download } from "../../../page/parts/download.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { confirmed } from "../../../page/objects/common.tsx";
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
@@ -10,7 +11,6 @@ import { collectBundle, type Gap, PRIVACY_NOTE } from "../client/bundle.ts";
 import { screen } from "../../../page/remedies/kinds.ts";
 
 const FILE = "virtx-support.tar.gz";
-const DOWNLOAD_MS = 60_000;
 
 export const TABS: FeatureTabs = {
   remedies: { "support-bundle": screen("Support bundle", "settings/support") },
@@ -54,8 +54,6 @@ async function save(report: (progress: string) => void): Promise<readonly Gap[]>
     now: Date.now(),
     report,
   });
-  const href = URL.createObjectURL(new Blob([archive], { type: "application/gzip" }));
-  Object.assign(document.createElement("a"), { href, download: FILE }).click();
-  setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
+  download(FILE, new Blob([archive], { type: "application/gzip" }));
   return gaps;
 }

@@ -1,0 +1,39 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type {
+  Backup,
+  BackupTarget,
+  LoginPolicy,
+  OffsiteBackup,
+  Oidc,
+  Replica,
+  Token,
+  VaultVmList,
+} from "../../../model/api.gen.ts";
+
+/** An answer, or why there is none. */
+export type Known<T> = { readonly value: T } | { readonly unknown: string };
+
+/** What the cluster has said. Times are UTC milliseconds. */
+export interface Facts {
+  readonly now: number;
+  readonly hosts: readonly string[];
+  readonly vms: readonly { readonly uuid: string; readonly name: string }[];
+  /** Why VMs may be missing from the list. */
+  readonly incomplete?: string | undefined;
+  readonly backups: Known<{ readonly items: readonly LocalBackup[]; readonly missing: readonly string[] }>;
+  readonly targets: Known<
+    readonly { readonly target: BackupTarget; readonly backups: Known<readonly OffsiteBackup[]> }[]
+  >;
+  readonly vaults: Known<readonly { readonly name: string; readonly held: Known<VaultVmList> }[]>;
+  readonly replicas: Known<readonly Replica[]>;
+  readonly tokens: Known<readonly Token[]>;
+  readonly policy: Known<LoginPolicy>;
+  /** Its value is undefined without SSO. */
+  readonly sso: Known<Oidc | undefined>;
+}
+
+/** What the report needs of a backup in a pool. There may be a great many. */
+export interface LocalBackup extends Pick<Backup, "vm" | "pool" | "taken" | "test"> {
+  /** Whether it has all disks, and is neither damaged nor suspect. */
+  readonly isGood: boolean;
+}

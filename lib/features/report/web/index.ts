@@ -1,0 +1,6 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { WebFeature } from "../../../page/parts/feature.ts";
+
+export const REPORT_WEB: WebFeature = {
+  load: async () => (await import("./tabs.ts")).TABS,
+};
