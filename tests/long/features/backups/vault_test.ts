@@ -39,10 +39,11 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
         marker = `day${day}`;
         await vm.must("vm kill --yes");
         await writeFirmwareMarkers(source.host, firmware, { variables: marker, tpm: marker });
-        await source.must("virtx vm start web && virtx vm pause web");
       }
+      await vm.must(day % 2 === 0 ? "vm start" : "vm resume");
       await vm.write(day === 0 ? 40 : 4);
       const [{ backup: name }] = JSON.parse(await vm.must("vm backup -o json"));
+      await vm.must("vm pause"); // its firmware would only burn CPU time
       days.push({ name, content: vm.content, marker });
       if (kill === "source") {
         const pulling = awaitedLater(vault.sh(PULL));
