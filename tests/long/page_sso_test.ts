@@ -107,7 +107,7 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
     await browser.inspect(other, "login-sso");
   });
 
-  await t.step("a group has its scope, until it is removed", async () => {
+  await t.step("a group has its own scope or that of a team, until it is removed", async () => {
     await virtx("oidc group set blue --selector custom.team=blue --max-vms 1");
     await other.context().clearCookies();
     await sso(other, "bob");
@@ -116,6 +116,14 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
       custom: { name: "team", value: "blue" },
       limits: { vms: 1 },
     });
+    await virtx("team create green --max-vms 2");
+    await virtx("oidc group set blue --team green");
+    await virtx("team update green --max-vms 3");
+    assert.partialDeepStrictEqual(await whoami(other), {
+      team: "green",
+      scope: { custom: { name: "team", value: "green" }, limits: { vms: 3 } },
+    });
+    assert.match(await virtx("team list"), /green .*blue/);
     await virtx("oidc group remove blue");
     assert.equal((await whoami(other)).status, 401);
     await signedOut(other);

@@ -5,6 +5,8 @@ import { MigrationState, Runstate } from "../../../lib/model/enums.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { versionBefore } from "../../long/support/version_before.ts";
 import { PATTERNS } from "../../support/releases/stored_state.ts";
+import { diskAt } from "../../support/shared_storage.ts";
+import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 import { CliHost } from "./cli_host.ts";
 import { LabCluster } from "./lab_cluster.ts";
 import { untilJoined } from "./leased_lab.ts";
@@ -101,6 +103,46 @@ export async function sharesCluster(t: Deno.TestContext, release: string, commit
     assert.match(await one.must("virtx vm modernize tuned"), /up to date/);
     assert.doesNotMatch(await one.must("virtx vm export tuned"), /queues/);
   });
+
+  await t.step(
+    "teams and accounts wait for the upgrade, and a downgraded host confines a member",
+    async () => {
+      const team = "virtx team create green --max-vms 1";
+      const user = "virtx user invite ada --role operator";
+      for (const line of [team, user]) {
+        assert.match(
+          (await one.sh(line)).stderr,
+          /virt2.* upgrade|upgrade.*virt2/,
+        );
+      }
+      await cluster.startDaemon(2);
+      await cluster.complete();
+      await run(
+        one,
+        team,
+        `${user} --team green`,
+        "virtx token create ci --role operator --team green -q > member",
+      );
+      await cluster.startDaemon(2, before);
+      await cluster.complete();
+      const token = (await one.must("cat member")).trim();
+      const ask = async (path: string, body: unknown): Promise<number> =>
+        Number(
+          await two.must(
+            `curl -sk -o /dev/null -w '%{http_code}' --oauth2-bearer ${token} https://127.0.0.1:8080${path} ` +
+              `-H 'content-type: application/json' -d '${JSON.stringify(body)}'`,
+          ),
+        );
+      const createAsMember = (name: string): Promise<number> =>
+        ask("/vms", {
+          vmdef: { ...SMALL_VMDEF, name, osdisk: diskAt(`/vms/ds/${name}.qcow2`, { size: 1 }) },
+        });
+      assert.equal(await ask(`/vms/${web.vm}/snapshots`, { name: "foreign" }), 403);
+      assert.deepEqual([await createAsMember("green1"), await createAsMember("green2")], [201, 403]);
+      await cluster.agreed();
+      assert.match(await one.must("virtx quota --of-team green"), /1 of 1/);
+    },
+  );
 
   await t.step("after a downgrade, snapshots, backups, trash, HA and tokens still work", async () => {
     await run(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
+import { withTeam } from "../../../../lib/access/team_members.ts";
 import { SessionStore } from "../../../../lib/access/session_store.ts";
 import type { RequestsOfConnection } from "../../../../lib/api/pipeline/exchange.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
@@ -170,6 +171,39 @@ Deno.test("signing in", async (t) => {
     assert.deepEqual(await Array.fromAsync(["red", "blue1", "blue2"], create), [403, 201, 403]);
     await host.call("DELETE", "/oidc/groups/%2Fblue");
     assert.equal(await role(session), "viewer");
+  });
+
+  await t.step("a group in a team has the team's scope, follows it, and shares its quota", async () => {
+    const save = (vms: number) =>
+      access.list.change("Cannot save the team", (list) =>
+        withTeam(list, {
+          id: "0123456789abcdef",
+          name: "green",
+          scope: { custom: { name: "team", value: "green" }, limits: { vms } },
+          created: now,
+          by: "local",
+        }));
+    await save(1);
+    const body = { role: "operator", team: "green" };
+    assert.equal((await host.call("PUT", "/oidc/groups/developers", body)).status, 204);
+    const session = cookieOf(await sso({ groups: ["developers"] }));
+    const { text } = await access.createToken({
+      ...body,
+      role: "operator",
+      name: "ci",
+      expires: now + 1e8,
+      by: "local",
+    });
+    const create = async (name: string, sender: Fields) =>
+      (await send("POST /vms", sender, {
+        vmdef: { ...SMALL_VMDEF, name, osdisk: { path: `/vms/ds/${name}.qcow2`, man: 1, prov: 1, size: 1 } },
+      })).status;
+    assert.equal((await (await send("GET /whoami", session)).json()).team, "green");
+    assert.equal(await create("first", { authorization: `Bearer ${text}` }), 201);
+    assert.equal(await create("second", session), 403);
+    await save(2);
+    assert.equal(await create("second", session), 201);
+    await host.call("DELETE", "/oidc/groups/developers");
   });
 
   await t.step("another provider never gets the refresh token", async () => {
