@@ -118,13 +118,20 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
     checkScene("session end", await root.must(`${virtx} session end ${own.id} -o json`));
   });
 
-  await step("no file, log or support bundle has the password, the seed or a recovery code", async () => {
-    await root.must("virtx support-bundle bundle.tar.gz");
-    const files = await root.must("tar -xzOf bundle.tar.gz; grep -rIh '' /vms/.virtxd /var/lib/virtxd");
-    assert.match(files, /ada#[0-9a-f]{12}/);
-    const all = files + lab.cluster.daemon(1).process.output + lab.cluster.daemon(2).process.output;
-    assert.deepEqual([PASSWORD, seed, ...recoveryCodes, "vxs_"].filter((text) => all.includes(text)), []);
-  });
+  await step(
+    "no file, log or support bundle has the password, its hash, the seed or a recovery code",
+    async () => {
+      await root.must("virtx support-bundle bundle.tar.gz");
+      const files = await root.must(
+        "tar -xzOf bundle.tar.gz; grep -rah --exclude='*.qcow2' '' /vms /var/lib/virtxd",
+      );
+      assert.match(files, /ada#[0-9a-f]{12}/);
+      const all = files + lab.cluster.daemon(1).process.output + lab.cluster.daemon(2).process.output;
+      // A hash is only ever written together with its cost and salt.
+      assert.doesNotMatch(all, /passes\W+\d+\W+salt/);
+      assert.deepEqual([PASSWORD, seed, ...recoveryCodes, "vxs_"].filter((text) => all.includes(text)), []);
+    },
+  );
 
   await step("deleting the account closes its console at the other host, and signs it out", async () => {
     assert.equal((await logIn(recoveryCodes[1] ?? "")).code, 0);
