@@ -24,6 +24,8 @@ const SYMBOLS = {
   fcntl: { parameters: ["i32", "i32", "i32"], result: "i32" },
   // int shutdown(int sockfd, int how);
   shutdown: { parameters: ["i32", "i32"], result: "i32" },
+  // int poll(struct pollfd *fds, nfds_t nfds, int timeout);
+  poll: { parameters: ["buffer", "usize", "i32"], result: "i32" },
   // int getrlimit(int resource, struct rlimit *rlim);
   getrlimit: { parameters: ["i32", "buffer"], result: "i32" },
 } as const satisfies Deno.ForeignLibraryInterface;
@@ -41,6 +43,10 @@ const SOL_TCP = 6, TCP_INFO = 11;
 const BPF_RET_K = 0x06, FPROG_SIZE = 16, FILTER_SIZE = 8;
 const SIOCOUTQ = 0x5411n;
 const RLIMIT_NOFILE = 7;
+/** From <poll.h>: the event, the size of struct pollfd, and the offset of its revents. */
+const POLLHUP = 0x10;
+const POLLFD_SIZE = 8;
+const REVENTS = 6;
 /** sizeof(struct sockaddr_storage). */
 const SOCKADDR_SIZE = 128;
 /**
@@ -191,6 +197,13 @@ export class Sockets implements Disposable {
   /** Whether the other end has closed or reset a TCP connection. False if that is unknown. */
   hasEndedOnTcp(fd: number): boolean {
     return (this.#tcpInfo(fd)?.getUint8(0) ?? TCP_ESTABLISHED) !== TCP_ESTABLISHED;
+  }
+
+  /** Whether the other end has closed a unix connection. One that has only stopped sending has not. */
+  hasEndedOnUnix(fd: number): boolean {
+    const entry = new DataView(new ArrayBuffer(POLLFD_SIZE));
+    entry.setInt32(0, fd, true);
+    return this.#library.symbols.poll(entry, 1n, 0) === 1 && (entry.getUint16(REVENTS, true) & POLLHUP) !== 0;
   }
 
   /**

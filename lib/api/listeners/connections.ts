@@ -291,6 +291,13 @@ export class ConnectionKeeper implements Disposable {
     return new UnixRequest(this, this.#interval);
   }
 
+  /** Whether the clients have closed all unix connections on which a request of this interval may be. */
+  haveClientsGone(interval: Interval): boolean {
+    const candidates = [...this.#unix.values()].flatMap((listener) => [...listener.values()])
+      .filter(({ intervals }) => intervals.has(interval));
+    return candidates.length > 0 && candidates.every(({ fd }) => this.#sockets.hasEndedOnUnix(fd));
+  }
+
   streamedOnUnix(bytes: number): void {
     this.#interval.streamed += bytes;
   }
@@ -528,6 +535,11 @@ class UnixRequest implements RequestsOfConnection {
 
   hangUpUnless(): void {
     // users of the socket need no credentials that could become invalid
+  }
+
+  /** Its connection is unknown, so others that were used within the same second have to end as well. */
+  hasClientGone(): boolean {
+    return this.#keeper.haveClientsGone(this.#interval);
   }
 
   streamed(bytes: number): void {

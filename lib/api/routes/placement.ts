@@ -15,6 +15,7 @@ import { Uuid } from "../../wire/fields.ts";
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { addObjectEdit } from "../pipeline/object_change.ts";
+import { whileAwaited } from "../pipeline/while_awaited.ts";
 import {
   CapacityPlanSchema,
   ClusterCpuSchema,
@@ -111,19 +112,23 @@ export function addPlacementOperations(
     return await advised("rank the hosts", async (advisor) => ({ items: await advisor.rank(def, vm) }));
   });
 
-  endpoints.add({
-    id: "PlacementPlan",
-    access: "viewer",
-    method: "post",
-    path: "/placement/plan",
-    tag: "Hosts",
-    summary: "Find out what would not fit if hosts were lost or VMs added",
-    description: "With loseany 1 this shows whether the cluster is N+1. VMs that are off need no new host.",
-    body: { schema: WhatIfSchema, example: { loseany: 1, add: [{ count: 20, vcpus: 4, memory: 16_384 }] } },
-    readsOnly: true,
-    answers: { 200: { description: "The worst case", schema: CapacityPlanSchema } },
-    failures: ["not_found", ...failures],
-  }, ({ body, request }) => advised("make a plan", (advisor) => advisor.plan(body, request.signal)));
+  endpoints.add(
+    {
+      id: "PlacementPlan",
+      access: "viewer",
+      method: "post",
+      path: "/placement/plan",
+      tag: "Hosts",
+      summary: "Find out what would not fit if hosts were lost or VMs added",
+      description: "With loseany 1 this shows whether the cluster is N+1. VMs that are off need no new host.",
+      body: { schema: WhatIfSchema, example: { loseany: 1, add: [{ count: 20, vcpus: 4, memory: 16_384 }] } },
+      readsOnly: true,
+      answers: { 200: { description: "The worst case", schema: CapacityPlanSchema } },
+      failures: ["not_found", ...failures],
+    },
+    ({ body, exchange }) =>
+      advised("make a plan", (advisor) => whileAwaited(exchange, (signal) => advisor.plan(body, signal))),
+  );
 
   endpoints.add(
     {

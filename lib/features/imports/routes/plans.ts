@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Exchange } from "../../../api/pipeline/exchange.ts";
+import { whileAwaited } from "../../../api/pipeline/while_awaited.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
 import { ANYONE, nameOf } from "../../../model/access/principal.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
-import { VirtxError } from "../../../model/error.ts";
 import * as z from "../../../wire/zod.ts";
 import {
   LoginSchema,
@@ -17,8 +16,6 @@ import {
   VerdictSchema,
 } from "../schema/plans.ts";
 import type { ImportPlans } from "../server/import_plans.ts";
-
-const CLIENT_CHECK_MS = 500;
 
 const COMMON = {
   access: "admin",
@@ -117,24 +114,6 @@ export function addPlanOperations(
     await onStorage("undo the import", (plans) => plans.undo(uuid));
     return respondEmpty(204);
   });
-}
-
-/** Runs work with a signal that aborts when the client has gone. Its reason is not logged as a defect. */
-async function whileAwaited<T>(
-  { request: { signal }, connection }: Exchange,
-  work: (awaited: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const awaited = new AbortController();
-  const abort = (): void => awaited.abort(new VirtxError("cancelled", "its client has gone"));
-  if (signal.aborted) abort();
-  else signal.addEventListener("abort", abort, { once: true });
-  // Deno only aborts a request that has a small body.
-  const timer = setInterval(() => connection.held?.hasClientGone?.() && abort(), CLIENT_CHECK_MS);
-  try {
-    return await work(awaited.signal);
-  } finally {
-    clearInterval(timer);
-  }
 }
 
 export function addLoginOperations(

@@ -288,6 +288,37 @@ Deno.test("a unix connection stays open if a pass comes between reading its requ
   }
 });
 
+Deno.test("a request on a unix socket has lost its client when all that may have sent it are gone", async () => {
+  await using directory = await TempDir.create();
+  const to = { transport: "unix", path: directory.at("s") } as const;
+  using listener = Deno.listen(to);
+  using sockets = Sockets.open();
+  const limits = { ...limitsFor(1_024), passMs: 60_000 };
+  using keeper = new ConnectionKeeper({ sockets, limits, health: new Health(), log: silentLogger });
+  keeper.watchPath(to.path);
+  await using held = new AsyncDisposableStack();
+  async function request(): Promise<{ client: Deno.Conn; hasGone: () => boolean | undefined }> {
+    const client = held.use(await connect(to));
+    await send(client, HEALTH);
+    await receive(held.use(await listener.accept()));
+    const asked = keeper.askedOnUnix();
+    asked.busyUntil(new Promise(() => {}));
+    return { client, hasGone: () => asked.hasClientGone?.() };
+  }
+  const first = await request();
+  const second = await request();
+  assert.equal(first.hasGone(), false);
+  keeper.pass();
+  keeper.pass();
+  const later = await request();
+  keeper.pass();
+  first.client.close();
+  await second.client.closeWrite();
+  assert.equal(second.hasGone(), false);
+  second.client.close();
+  assert.deepEqual([first.hasGone(), second.hasGone(), later.hasGone()], [true, true, false]);
+});
+
 Deno.test("most passes are left out while nothing happens, but not after a request or a new descriptor", async () => {
   using sockets = Sockets.open();
   let next = 40;

@@ -9,8 +9,9 @@ const VMS = 2_000;
 
 Deno.test("planning stops when its client has gone", async (t) => {
   await using root = await daemonStorage();
-  await using daemon = DaemonProcess.spawn(root, []);
+  await using daemon = DaemonProcess.spawn(root, ["--socket", root.at("api.sock")]);
   const server = await daemon.ready();
+  using overSocket = Deno.createHttpClient({ proxy: { transport: "unix", path: root.at("api.sock") } });
   layOutVms(root.at("ds/many"), VMS);
   const source = "/vms/ds/many";
   const ids = Array.from({ length: VMS / 2 }, (_, at) => 101 + 2 * at);
@@ -19,16 +20,19 @@ Deno.test("planning stops when its client has gone", async (t) => {
   const readFiles = () => ids.filter((id) => Number(Deno.statSync(path(id)).atime) > 0).length;
   const vms = ids.map((id) => ({ id: `${id}/a.vmx`, name: `vm${id}` }));
 
+  const plan = { source, networks: { "VM Network": "none" }, vms };
   for (
-    const [route, body] of [
-      ["import-surveys", { source }],
-      ["imports?dry_run=true", { source, networks: { "VM Network": "none" }, vms }],
+    const [name, route, body, transport] of [
+      ["a survey", "import-surveys", { source }, {}],
+      ["a dry run", "imports?dry_run=true", plan, {}],
+      ["a dry run on the unix socket", "imports?dry_run=true", plan, { client: overSocket }],
     ] as const
   ) {
-    await t.step(route, async () => {
+    await t.step(name, async () => {
       for (const id of ids) Deno.utimeSync(path(id), 0, 1);
       const client = new AbortController();
       const answer = fetch(`${server}/${route}`, {
+        ...transport,
         method: "POST",
         headers: { "content-type": "application/json" },
         body: JSON.stringify(body),
