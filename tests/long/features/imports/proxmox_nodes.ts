@@ -53,6 +53,7 @@ const RUN_NODE = `
   mount --bind -o ro ${SITE}/etc /etc/pve
   mount -t tmpfs none /var/log; mkdir /var/log/pve; ln -s /mnt/tasks /var/log/pve/tasks
   exec /usr/sbin/sshd -D -f /dev/null -h ${SITE}/host$0 -oListenAddress=127.0.0.1$0 -oPidFile=none \\
+    -E ${DESK}/sshd$0.log \\
     -oAuthorizedKeysFile=${SITE}/authorized$0 -oStrictModes=no -oAuthenticationMethods=publickey`;
 
 export class ProxmoxNodes implements AsyncDisposable {
@@ -78,6 +79,11 @@ export class ProxmoxNodes implements AsyncDisposable {
   async logIn(): Promise<void> {
     const fingerprint = await this.fingerprint("host1");
     await this.desk.must(`virtx import login ${NODE_URL} --fingerprint ${fingerprint} --file key`);
+  }
+
+  /** How many logins the first node has accepted so far. */
+  async logins(): Promise<number> {
+    return Number(await this.desk.must(`grep -c '^Accepted' ${DESK}/sshd1.log`));
   }
 
   async fingerprint(hostKey: string): Promise<string> {

@@ -147,7 +147,10 @@ Deno.test("a plan reads all nodes of a Proxmox cluster over SSH", async (t) => {
 
   await t.step("a linked clone on another node boots from IDE, and the nodes are unchanged", async () => {
     const before = await checksums();
+    const loginsBefore = await nodes.logins();
     await outputOf(desk, RUN, true);
+    const logins = await nodes.logins() - loginsBefore;
+    assert.ok(logins <= 8, `${logins} logins for two VMs, whose four files take one each`);
     await desk.must(`set -e; qemu-img compare -U ${SITE}/data /vms/ds/clone/disk1.qcow2
       qemu-img compare -U ${SITE}/guest.qcow2 /vms/ds/clone/disk0.qcow2
       qemu-img compare ${SITE}/data /vms/ds/ceph/disk0.qcow2`);
@@ -155,7 +158,7 @@ Deno.test("a plan reads all nodes of a Proxmox cluster over SSH", async (t) => {
     assert.match(await desk.must(`virsh dumpxml ${uuid}`), /bus='ide'\/>\s*<serial>QM00001/);
     await desk.boot(uuid);
     assert.equal(await checksums(), before);
-    assert.equal(await desk.must("find /vms/ds/.virtxd/uploads /run/virtxd/*.ssh -type f"), "");
+    assert.equal(await desk.must("find /vms/ds/.virtxd/uploads /run/virtxd/*.ssh -type f,s"), "");
   });
 
   await t.step("the plan's next run reports an original that somebody has started", async () => {
