@@ -45,7 +45,7 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
     /^(Vm\w+ vmdef\.(osdisk|disks)\.image|UploadPut (file|size|offset)|ImageAdd (name|from|checksum)|OvaGet (path|vm|size)|VmImportOva (ova|uuid))$/,
   "a document, or the VM's own placeholder; see vm/changes/user_data_test.ts": /^Vm\w+ vmdef\.user_data$/,
   "a forward that a dry run overlooks, which grants nothing": /^PortForward(Create|Set) replaces$/,
-  "stays within the upload; see features/imports/originals_test.ts": /^(OvaGet|VmImportOva) datastores$/,
+  "stays within the upload; see uploads_test.ts": /^(OvaGet|VmImportOva) datastores$/,
 };
 
 interface Schema {

@@ -7,9 +7,10 @@ import { requestFor } from "../../../../lib/client/routes.ts";
 import { sendFile } from "../../../../lib/client/upload.ts";
 import { ApiClient } from "../../../../lib/http/client.ts";
 import { gzipSync } from "node:zlib";
-import { DiskBus, DiskDevice } from "../../../../lib/model/enums.ts";
+import { DiskBus, DiskDevice, Firmware } from "../../../../lib/model/enums.ts";
 import type { Disk } from "../../../../lib/model/vm.ts";
 import type { VmScope } from "../../../../lib/model/access/vm_scope.ts";
+import { efidisk } from "../../../support/imports/efidisk.ts";
 import { emptyIso, item, ovf, PROXMOX, PROXMOX_UUID, vma } from "../../../support/imports/samples.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
@@ -128,6 +129,42 @@ Deno.test("operators bring their own files, within their quota", async (t) => {
     await imported("blue2", 6, { allow });
     await assert.rejects(imported("blue3", 6, { allow }), /disks 6 MiB/);
     await blue("DELETE /uploads");
+  });
+
+  await t.step("datastores lead a scoped token to no disk or UEFI variables outside its upload", async () => {
+    const datastores = { nas: "/vms/ds/nas" };
+    const images = host.root.at("ds/nas/images/100");
+    await Deno.mkdir(images, { recursive: true });
+    await Deno.writeFile(`${images}/vm-100-disk-0.raw`, randomBytes(MIB));
+    await Deno.writeFile(`${images}/vm-100-disk-1.raw`, await efidisk("OVMF_VARS_4M.fd", []));
+    const read = (user: typeof admin, path: string) =>
+      user(`GET /ova?${new URLSearchParams({ path, datastores: JSON.stringify(datastores) })}`);
+    const configured = (scsi0: string) =>
+      Buffer.from(
+        `bios: ovmf\nmachine: q35\nscsi0: ${scsi0}\nefidisk0: nas:100/vm-100-disk-1.raw,efitype=4m\n`,
+      );
+    const theirs = configured("nas:100/vm-100-disk-0.raw");
+    await Deno.writeFile(host.root.at("ds/100.conf"), theirs);
+    const allowed = await read(admin, "/vms/ds/100.conf");
+    assert.doesNotMatch(allowed.warnings.join(), /efidisk0|UEFI/);
+
+    await upload(red, "vm-100-disk-2.raw", randomBytes(MIB));
+    const ova = await upload(red, "100.conf", configured("local:vm-100-disk-2"));
+    await assert.rejects(read(red, await upload(red, "101.conf", theirs)), /outside its archive/);
+    const own = await read(red, ova);
+    assert.match(own.warnings.join(), /efidisk0 cannot be read: .*outside its archive/);
+    const imported = (source: string) => {
+      const osdisk = diskAt("/vms/ds/red-uefi.qcow2", { size: 1, source });
+      const vmdef = { ...SMALL_VMDEF, name: "red-uefi", firmware: Firmware.uefi, osdisk };
+      return red("POST /ova/import", { vmdef, ova, datastores });
+    };
+    const foreign = allowed.vmdef.osdisk.source.replace("/vms/ds/100.conf", ova);
+    await assert.rejects(imported(foreign), /outside its archive/);
+    const uuid = await imported(own.vmdef.osdisk.source);
+    const operations = JSON.stringify(await admin(`GET /operations?vm=${uuid}`));
+    assert.match(operations, /not imported: UEFI variables: .*outside its archive/);
+    await red(`DELETE /vms/${uuid}`, { deletestorage: true, now: true });
+    await red("DELETE /uploads");
   });
 
   await t.step("an uploaded folder may have disks that are named like ours", async () => {
