@@ -10,6 +10,7 @@ import { errnoCode } from "../posix/errno.ts";
 import type { Libc } from "../posix/libc.ts";
 import { isForSeveralHosts, type Mount, mountOf, MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { onStorage } from "../posix/storage_error.ts";
+import type { FileSystemFacts } from "../posix/structs.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { FailedChecks, type FileSystemIdentity, isAbout } from "./failed_checks.ts";
@@ -19,6 +20,9 @@ import { decodeStorageId, encodeStorageId, ID_FILE, type StorageId } from "./sto
 const RECORDS = `${OWN_DIRECTORY}/pools`;
 /** More than an id file ever has. */
 const ID_LIMIT_BYTES = 4_096;
+
+/** By how much the free space of two datasets may differ because of writes between their measurements. */
+const FREE_TOLERANCE = 0.02;
 
 export interface PoolsOptions {
   readonly libc: Pick<Libc, "readKernelFile">;
@@ -68,20 +72,26 @@ export class Pools {
 
   /**
    * The mount points of the pools that have the same free space as this one, sorted and with itself. Pools
-   * that differ in size have quotas of their own.
+   * that differ in size have quotas of their own. So have ZFS datasets that differ in free space.
    * @param pool a mount point, or /vms/ds. A URL shares with nothing
    */
   async sharingRoom(pool: string): Promise<readonly string[]> {
     const { libc, tree } = this.#o;
     const all = this.#mountsIn(libc.readKernelFile(MOUNTS_FILE));
     const mounts = new Map([[IMAGES_ROOT, mountOf(`${tree.root}/ds`, all)], ...this.mounted(all)]);
-    const device = mounts.get(pool)?.device;
-    const neighbors = [...mounts.keys()].filter((at) => device && mounts.get(at)?.device === device).sort();
+    const own = mounts.get(pool);
+    const neighbors = [...mounts].filter(([, mount]) => own && mount && spaceOf(mount) === spaceOf(own))
+      .map(([at]) => at).sort();
     if (neighbors.length < 2) return [pool];
-    const sizeOf = async (at: string): Promise<number | undefined> =>
-      (await tree.files.fileSystem(tree.at(at.slice(SHARED_ROOT.length + 1))))?.capacity;
-    const sizes = await onStorage(`Cannot measure pool ${pool}`, () => Promise.all(neighbors.map(sizeOf)));
-    return neighbors.filter((_, index) => sizes[index] === sizes[neighbors.indexOf(pool)]);
+    const measure = (at: string): Promise<FileSystemFacts | undefined> =>
+      tree.files.fileSystem(tree.at(at.slice(SHARED_ROOT.length + 1)));
+    const sizes = await onStorage(`Cannot measure pool ${pool}`, () => Promise.all(neighbors.map(measure)));
+    const ownSize = sizes[neighbors.indexOf(pool)];
+    return neighbors.filter((_, index) =>
+      own?.type === "zfs"
+        ? isEquallyFree(sizes[index], ownSize)
+        : sizes[index]?.capacity === ownSize?.capacity
+    );
   }
 
   /**
@@ -323,6 +333,17 @@ export class Pools {
     }
     await tree.files.syncDirectory(tree.at(RECORDS));
   }
+}
+
+/** Names what a file system takes its space from. The datasets of a ZFS pool have a device each. */
+function spaceOf({ type, source, device }: Mount): string {
+  return type === "zfs" ? `zfs ${source.split("/")[0]}` : device;
+}
+
+/** The size of a dataset says nothing, since it is the sum of the dataset's own data and the free space. */
+function isEquallyFree(a: FileSystemFacts | undefined, b: FileSystemFacts | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  return Math.abs(a.available - b.available) <= FREE_TOLERANCE * Math.max(a.available, b.available);
 }
 
 /** The record of a mount point, an empty file on the shared storage. */

@@ -133,6 +133,32 @@ async function mountPools(shared: SharedStorage, devices: Record<string, string 
   libc.readKernelFile = (path) => readKernelFile.call(libc, path) + (path === MOUNTS_FILE ? lines : "");
 }
 
+Deno.test("datasets of one ZFS pool count each other's promises, unless a quota limits them", async () => {
+  await using shared = await SharedStorage.create();
+  const datasets = [
+    { name: "a", source: "tank/vms/a", usedMiB: 10, freeMiB: 1_000 },
+    { name: "b", source: "tank", usedMiB: 500, freeMiB: 999 },
+    { name: "quota", source: "tank/quota", usedMiB: 910, freeMiB: 100 },
+    { name: "apart", source: "tank2/a", usedMiB: 10, freeMiB: 1_000 },
+  ].map((dataset) => ({ ...dataset, path: shared.at(`/vms/ds/${dataset.name}`) }));
+  for (const { path } of datasets) await Deno.mkdir(path);
+  const { libc } = shared;
+  const mounts = libc.readKernelFile(MOUNTS_FILE) +
+    datasets.map(({ path, source }, n) => `99${n} 1 0:999${n} / ${path} rw - zfs ${source} rw\n`).join("");
+  const { readKernelFile } = libc;
+  libc.readKernelFile = (path) => path === MOUNTS_FILE ? mounts : readKernelFile.call(libc, path);
+  const { fileSystem } = libc;
+  libc.fileSystem = async (at) => {
+    const real = await fileSystem.call(libc, at);
+    const { usedMiB = 0, freeMiB = 0 } = datasets.find(({ path }) => path === at) ?? {};
+    return real && { ...real, capacity: (usedMiB + freeMiB) * 2 ** 20, available: freeMiB * 2 ** 20 };
+  };
+  const { room } = hostOf(shared, 1);
+  await using _copy = await room.promise("a", copyOf("copy", 60));
+  assert.deepEqual(await Array.fromAsync(datasets, ({ name }) => room.spareMiB(name)), [32, 32, 80, 80]);
+  await assert.rejects(room.promise("b", copyOf("other", 60)), { code: "no_space" });
+});
+
 Deno.test("pools on one file system count each other's promises, on every host", async () => {
   await using shared = await SharedStorage.create();
   await mountPools(shared, { a: undefined, b: undefined, apart: "0:9999" });

@@ -77,12 +77,15 @@ Deno.test("scans in slices find each wrong cluster once, except those that a bit
     },
   };
   const found: number[] = [];
+  const repairs: number[] = [];
   for (let start = 0; start < image.bytes;) {
     const scan = new Scan(peer, "a", start);
     await scan.run(image, () => false);
     await Array.fromAsync(scan.excusing(pieces(0, 64 * KIB)));
     found.push(scan.differingBytes / KIB);
+    repairs.push(scan.repairBytes / KIB);
     start = scan.end;
   }
   assert.deepEqual(found, [128, 64, 64]);
+  assert.deepEqual(repairs, [512, 256, 256]);
 });

@@ -99,7 +99,7 @@ export async function runCycle(
   for (let pass = 0; pass < PASSES_MAX; pass++) {
     await using held = new AsyncDisposableStack();
     const knownStamp = pass === 0 && isAsLeft ? previous?.stamp : undefined;
-    const { changes, instant, bases: next } = await capture(site, {
+    const { changes: captured, instant, bases: next } = await capture(site, {
       vm,
       disks,
       bases,
@@ -109,10 +109,11 @@ export async function runCycle(
       held,
       signal,
     });
+    const changes = captured.map((disk) => verifying.watching(disk));
     const meanwhile = Object.fromEntries(changes.map(({ key, basisMeanwhile }) => [key, basisMeanwhile]));
     const pendingMiB = Object.fromEntries(changes.flatMap(({ key, mib }) => mib ? [[key, mib]] : []));
     if (changes.length > 0) await transfer.call("bases", { bases: meanwhile, pendingMiB }, Done);
-    for (const disk of changes) await transfer.sendDisk(verifying.watching(disk));
+    for (const disk of changes) await transfer.sendDisk(disk);
     if (instant === undefined) {
       bases = next;
       await transfer.call("bases", { bases }, Done);

@@ -32,6 +32,12 @@ export class Scan {
     return this.#mismatches.size * CLUSTER_BYTES;
   }
 
+  /** What a repair of them writes, which is whole blocks. */
+  get repairBytes(): number {
+    const blockOf = (cluster: number): number => Math.floor(cluster * CLUSTER_BYTES / BLOCK_BYTES);
+    return new Set(this.#mismatches.values().map(blockOf)).size * BLOCK_BYTES;
+  }
+
   /** Compares at least one batch, and then as long as `mayGoOn` says. It gets the offset. */
   async run(image: OpenImage, mayGoOn: (offset: number) => boolean): Promise<void> {
     const pending: Promise<void>[] = [];

@@ -7,6 +7,7 @@ import { Runstate } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { given } from "../../../../std/given.ts";
 import { isSameData } from "../../../../std/json.ts";
+import { toMiB } from "../../../../storage/drivers/driver.ts";
 import { whilePaused } from "../../../../vm/guest/pauses.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { mapped } from "../../model/settings.ts";
@@ -50,6 +51,7 @@ export class Verifying {
   /** By the keys of the disks, as the next. */
   readonly #scans = new Map<string, Scan>();
   readonly #reached: Record<string, number> = {};
+  readonly #repairsMiB = new Map<string, number>();
   #state = UNVERIFIED;
   /** The VM's when the scans began. */
   #epoch = "";
@@ -73,13 +75,15 @@ export class Verifying {
     if (step) await this.#scan(keys, Math.max(SCAN_MIN_MS, 1_000 * everyS / 2));
   }
 
-  /** All changes of the cycle must be sent through this. */
+  /** All changes of the cycle must be sent through this. A repair gets the size that its scan has found. */
   watching(changes: DiskChanges): DiskChanges {
     const { key, image, pieces } = changes;
     if (pieces) return { ...changes, pieces: this.#scans.get(key)?.excusing(pieces) ?? pieces };
     this.#scans.delete(key);
     this.#reached[key] = image.bytes;
-    return changes;
+    const mib = this.#repairsMiB.get(key);
+    this.#repairsMiB.delete(key);
+    return mib === undefined ? changes : { ...changes, mib };
   }
 
   /**
@@ -94,6 +98,7 @@ export class Verifying {
     for (const [key, { end }] of scans) this.#reached[key] = end;
     const differing = this.#o.disks.filter(({ key }) => scans.get(key)?.differingBytes);
     if (differing.length === 0) return undefined;
+    for (const { key } of differing) this.#repairsMiB.set(key, toMiB(scans.get(key)?.repairBytes ?? 0));
     const bases = Object.fromEntries(differing.map(({ key }) => [key, ""]));
     await this.#o.transfer.call("bases", { bases, differs: true }, Done);
     await this.#report({
