@@ -12,7 +12,7 @@ import type * as ts from "typescript/ast";
 import config from "../deno.json" with { type: "json" };
 import { findDeadExports } from "./check/exports.ts";
 import { startCompiler } from "./check/compiler.ts";
-import { FLATTENED, FlattenedMessages, UNDECLARED, undeclaredMessages } from "./check/messages.ts";
+import { COMPARED, FLATTENED, FlattenedMessages, UNDECLARED, undeclaredMessages } from "./check/messages.ts";
 import { loadPrograms } from "./check/program.ts";
 import { type Finding, findPromises, KINDS, PromiseTypes } from "./check/promises.ts";
 import { layOutTypes } from "./check/types.ts";
@@ -68,6 +68,7 @@ for (const { checker, files } of programs) {
     const path = file.fileName.slice(ROOT.length + 1);
     if (!path.startsWith("lib/")) continue;
     faults.push(...flattened.in(file).map((node) => `${path}:${lineOf(file, node)}: ${FLATTENED}`));
+    faults.push(...flattened.comparedIn(file).map((node) => `${path}:${lineOf(file, node)}: ${COMPARED}`));
     faults.push(
       ...undeclaredMessages(file, path).map((node) => `${path}:${lineOf(file, node)}: ${UNDECLARED}`),
     );

@@ -55,6 +55,6 @@ export async function startPlaced<Result>(
     return await start();
   } catch (refusal) {
     if (!(refusal instanceof VirtxError) || refusal.code !== "host_refused") throw refusal;
-    return await moveAndStart("").catch((error) => Promise.reject(VirtxError.wrap(error, refusal.message)));
+    return await moveAndStart("").catch((error) => Promise.reject(VirtxError.wrap(error, refusal.detail)));
   }
 }

@@ -19,6 +19,7 @@ export interface StoredHaRecord extends HaRecord {
   readonly isDisabled?: boolean | undefined;
   /** Why no other host may restart the VM, as its host has found. */
   readonly unfit?: string | undefined;
+  readonly unfit_fields?: unknown;
   readonly restarted?: HaRestart | undefined;
 }
 
@@ -92,6 +93,7 @@ const RecordSchema = z.looseObject({
   }).optional(),
   isDisabled: z.boolean().optional(),
   unfit: z.string().optional(),
+  unfit_fields: z.unknown().optional(),
   restarted: z.object({ at: z.int(), why: z.string() }).optional(),
 });
 

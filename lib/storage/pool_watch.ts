@@ -346,7 +346,7 @@ export class PoolWatch implements Disposable {
       : pool.figures && isFull(pool.figures) || pool.lastInodes !== undefined
       ? "pool_full"
       : "pool_slow";
-    if (reason === "") health.clear(cause);
+    if (String(reason) === "") health.clear(cause);
     else if (health.report(cause, { code, subject: `pool:${path}`, reason })) {
       log.warn("a pool needs attention", { reason: String(reason) });
     }

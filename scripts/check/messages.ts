@@ -3,6 +3,12 @@ import * as ts from "typescript/ast";
 import { type Checker, IndexKind, type Type, TypeFlags } from "typescript/sync";
 
 export const FLATTENED = "this drops the fields of a message; use msg or joined, or say .text";
+export const COMPARED = "a Message equals no text and no other Message; compare their texts";
+
+const EQUALITIES: readonly ts.SyntaxKind[] = [
+  ts.SyntaxKind.EqualsEqualsEqualsToken,
+  ts.SyntaxKind.ExclamationEqualsEqualsToken,
+];
 
 /**
  * Finds the messages of lib/model/message.ts that are turned into strings on the quiet, by a plain template,
@@ -29,6 +35,21 @@ export class FlattenedMessages {
     return operands.filter((_, at) => this.#mayBeMessage(types[at]));
   }
 
+  /** Finds where a value that may be a Message is compared with a text, or with another such value. */
+  comparedIn(file: ts.SourceFile): readonly ts.Node[] {
+    const comparisons: ts.BinaryExpression[] = [];
+    const visit = (node: ts.Node): void => {
+      if (ts.isBinaryExpression(node) && comparesValues(node, file)) comparisons.push(node);
+      node.forEachChild(visit);
+    };
+    visit(file);
+    if (comparisons.length === 0) return [];
+    const types = this.#checker.getTypeAtLocation(comparisons.flatMap(({ left, right }) => [left, right]));
+    return comparisons.filter((_, at) =>
+      this.#mayBeMessage(types[2 * at]) || this.#mayBeMessage(types[2 * at + 1])
+    );
+  }
+
   #mayBeMessage(type: Type | undefined): boolean {
     if (type === undefined || (type.flags & (TypeFlags.Object | TypeFlags.Union)) === 0) return false;
     return this.#hasMessage.get(type) ?? this.#examine(type);
@@ -44,6 +65,12 @@ export class FlattenedMessages {
     this.#hasMessage.set(type, found);
     return found;
   }
+}
+
+/** A test for a missing value does not count. */
+function comparesValues({ operatorToken, right }: ts.BinaryExpression, file: ts.SourceFile): boolean {
+  return EQUALITIES.includes(operatorToken.kind) &&
+    !/^(undefined|null|false|true)$/.test(file.text.slice(right.getStart(file), right.end));
 }
 
 /** The operands that a node converts to strings. */

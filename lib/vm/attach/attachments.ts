@@ -8,7 +8,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
-import { mention, type MessageLike, msg } from "../../model/message.ts";
+import { mention, type MessageLike, msg, withFields } from "../../model/message.ts";
 import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { variablesPath } from "../../model/paths.ts";
 import type { MigrationVerdict } from "../../model/vm.ts";
@@ -220,7 +220,7 @@ export class Attachments {
       async hold(rest) {
         const error = await orRefusal(acquire());
         if (!(error instanceof VirtxError)) return await rest();
-        const obstacles = [...verdict.obstacles, { code, message: error.message }];
+        const obstacles = [...verdict.obstacles, { code, ...withFields("message", error.detail) }];
         verdict = { ...verdict, fits: false, obstacles };
       },
     });

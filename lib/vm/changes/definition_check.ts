@@ -429,8 +429,12 @@ export class DefinitionChecker {
       yield fieldIssue("vmdef.cpudef.model", message);
     }
     const [tooMany] = startCheck.vcpus(def);
-    if (tooMany) yield { ...tooMany, message: `it cannot start here: ${tooMany.message}` };
-    else if (
+    if (tooMany) {
+      yield {
+        ...tooMany,
+        ...withFields("message", msg`it cannot start here: ${messageAt(tooMany, "message")}`),
+      };
+    } else if (
       capabilities && arch === "x86_64" && def.cpudef.cores * def.cpudef.threads > SOCKET_VCPUS_MAX
     ) {
       const message = msg`with more than ${SOCKET_VCPUS_MAX} vCPUs per socket, QEMU 9 and later only start
@@ -442,8 +446,12 @@ export class DefinitionChecker {
     const headroom = Math.max(0, headroomOf(host.resources, def.memory.hp));
     const what = def.memory.hp ? "hugepages" : "memory";
     const [tooLarge] = startCheck.totalMemory(def);
-    if (tooLarge) yield { ...tooLarge, message: `it can never start here: ${tooLarge.message}` };
-    else if (def.memory.total - guestMiB > headroom) {
+    if (tooLarge) {
+      yield {
+        ...tooLarge,
+        ...withFields("message", msg`it can never start here: ${messageAt(tooLarge, "message")}`),
+      };
+    } else if (def.memory.total - guestMiB > headroom) {
       const message = msg`this host has only ${floorSize(headroom)} of ${safe(what)} left for VMs now`;
       yield fieldIssue("vmdef.memory.total", message);
     }

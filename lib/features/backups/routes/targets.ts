@@ -17,6 +17,7 @@ import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
+import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
 /** An older host would prune a target without extending its locks. */
 export const LOCKS_CAPABILITY = "backup_locks";
@@ -48,6 +49,7 @@ const ListSchema = z.object({
       )
         .optional(),
       problem: text("Why its last maintenance failed, or empty"),
+      problem_fields: MessageFieldsSchema,
     }).openapi("BackupTarget"),
   ),
 }).openapi("BackupTargetList");

@@ -2,8 +2,8 @@
 import type { Forwarder } from "../../../api/pipeline/forwarder.ts";
 import type { Inventory } from "../../../cluster/inventory/inventory.ts";
 import { isDefect } from "../../../diagnostics/defect.ts";
-import { errorMessage, VirtxError } from "../../../model/error.ts";
-import { msg } from "../../../model/message.ts";
+import { errorDetail, VirtxError } from "../../../model/error.ts";
+import { msg, withFields } from "../../../model/message.ts";
 import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
 import { byName } from "../../../std/by_name.ts";
 import { mapConcurrently } from "../../../std/concurrently.ts";
@@ -53,7 +53,7 @@ export class JobRuns {
       let otherwise = WAITING;
       const reported = await this.#ask(host, job, signal).catch((error) => {
         if (isDefect(error) && !signal.aborted) throw error;
-        otherwise = { state: "unknown", backup: "", reason: errorMessage(error) };
+        otherwise = { state: "unknown", backup: "", ...withFields("reason", errorDetail(error)) };
         return [];
       });
       const known = new Map(reported.map((item) => [item.vm, item]));

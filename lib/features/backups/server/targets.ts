@@ -7,7 +7,7 @@ import type { Mode } from "../../../model/dry_run.ts";
 import { errorDetail, errorMessage, ignoring, orFailure, VirtxError } from "../../../model/error.ts";
 import { countByWriter, isWrittenBy, writerOf } from "../model/offsite_writers.ts";
 import { TARGET_SECRET } from "../../../model/access/secret.ts";
-import { allWarnings, type MessageLike, msg, safe } from "../../../model/message.ts";
+import { allWarnings, messageAt, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
 import { installCommand } from "../../../posix/distribution.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import { unlessMissing } from "../../../posix/unless_missing.ts";
@@ -39,6 +39,7 @@ import {
 import type { Track } from "./plans.ts";
 import { resticAccess } from "./restic/login.ts";
 import { TargetLocks } from "./target_locks.ts";
+import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
 const DAY_MS = 86_400_000, RETRY_MS = 3_600_000, CONNECT_MS = 120_000;
 /** A host without restic's cache downloads every snapshot's record. */
@@ -53,6 +54,7 @@ const NoteSchema = z.object({
   /** Counts the checks that passed. It chooses the part of the data to read, so damage is found again. */
   round: z.number(),
   error: z.string(),
+  error_fields: MessageFieldsSchema,
   /** Set while damage that a check of all data has found is not repaired. */
   all: z.boolean().optional(),
   /** The snapshots that retention has left alone, as they are not this cluster's. In words. */
@@ -118,9 +120,15 @@ export class Targets {
     const { backupTargets, slots } = this.#o;
     return await Promise.all(
       [...(await backupTargets.all()).values()].sort(byName).map(async (target) => {
-        const { checked, error } = NoteSchema.parse((await slots.read(slotOf(target))).note);
+        const note = NoteSchema.parse((await slots.read(slotOf(target))).note);
         const lock = await this.locks.statusOf(target);
-        return { ...target, checked, lockeduntil: lock.until, problem: error || lock.error };
+        const problem = note.error ? messageAt(note, "error") : lock.error;
+        return {
+          ...target,
+          checked: note.checked,
+          lockeduntil: lock.until,
+          ...withFields("problem", problem),
+        };
       }),
     );
   }
@@ -156,6 +164,8 @@ export class Targets {
       if (mode.isDryRun) return { created: !found };
       if (!found) await restic.run(["init"]);
       const id = found ?? await repositoryId(restic);
+      // A new repository has no uploads of older versions to claim.
+      if (!found) await this.#ownership.adopt(id, []);
       const stored = await store({});
       // The first maintenance can wait a day. It would lock the repository during a recovery.
       await using slot = await slots.take(slotOf({ id }), ({ note }) => note === undefined);
@@ -369,8 +379,9 @@ export class Targets {
     }
     for (const [name, target] of cached) {
       const state = await slots.read(slotOf(target));
-      const { error, others } = NoteSchema.parse(state.note);
-      const reason = msg`the maintenance of backup target "${name}" has failed: ${error}`;
+      const note = NoteSchema.parse(state.note);
+      const { error, others } = note;
+      const reason = msg`the maintenance of backup target "${name}" has failed: ${messageAt(note, "error")}`;
       if (error) {
         health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
       } else health?.clear(`backup target ${name}`);
@@ -433,7 +444,13 @@ export class Targets {
         if (/contains errors/.test(errorMessage(error))) note.all = all;
         throw error;
       });
-      Object.assign(note, { checked: clock(), round: note.round + 1, error: "", all: false });
+      Object.assign(note, {
+        checked: clock(),
+        round: note.round + 1,
+        error: "",
+        error_fields: undefined,
+        all: false,
+      });
       let expired: readonly string[] = [];
       if (wanted.prune && !target.appendonly) {
         const { backups, waste, own } = await this.snapshots(name, undefined, signal);
@@ -459,7 +476,10 @@ export class Targets {
       // An upload locks the repository. That is only a problem if it never leaves a gap.
       const isBusy = error instanceof ResticError && error.why === "locked" &&
         clock() - note.maintained < 3 * DAY_MS;
-      if (!isBusy && !signal?.aborted && !this.#o.closing.aborted) note.error = errorMessage(error);
+      if (!isBusy && !signal?.aborted && !this.#o.closing.aborted) {
+        note.error = errorMessage(error);
+        note.error_fields = errorDetail(error).fields;
+      }
       throw error;
     }
   }

@@ -44,6 +44,7 @@ const STATE = {
   name: text("Its name"),
   since: timestamp("When the queried host first saw this state"),
   why: text("The reason. Empty if all is healthy"),
+  why_fields: MessageFieldsSchema,
   next: text("What happens next. Empty if nothing does"),
   next_fields: MessageFieldsSchema,
   nextin: int32("In how many seconds that happens, if it is known").optional(),

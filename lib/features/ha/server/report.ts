@@ -14,7 +14,16 @@ import type { State } from "../model/decide/types.ts";
 import type { ObservedState } from "./observe/observer.ts";
 import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
 import { byName } from "../../../std/by_name.ts";
-import { mention, type MessageLike, msg, withFields } from "../../../model/message.ts";
+import {
+  joined,
+  mention,
+  Message,
+  messageAt,
+  type MessageLike,
+  msg,
+  type WithFields,
+  withFields,
+} from "../../../model/message.ts";
 
 /** The states of VMs that need an administrator. */
 const ALARMING: readonly string[] = ["blocked", "unprotected"];
@@ -59,7 +68,7 @@ export class Report {
    * Takes the result of a step.
    * @param failure why this host could not start a VM
    */
-  take(sight: ObservedState, state: State, failure: (vm: string) => string | undefined): void {
+  take(sight: ObservedState, state: State, failure: (vm: string) => MessageLike | undefined): void {
     const { freeze, objection, observation: { timing, member } } = sight;
     const before = this.#status;
     const vms = [...this.#vms(sight, state, failure)].sort(byName);
@@ -79,19 +88,19 @@ export class Report {
   *#vms(
     { found, unreadable }: ObservedState,
     state: State,
-    failure: (vm: string) => string | undefined,
+    failure: (vm: string) => MessageLike | undefined,
   ): Generator<HaVmState> {
     const old = new Map(this.#status.vms.map((vm) => [vm.uuid, vm]));
     for (const [uuid, { value: record, flaw }] of found) {
       const name = vmName(this.#o, uuid), shownOn = this.#o.inventory.vm(uuid)?.host;
-      const unprotected = (why: string, next: MessageLike) => {
+      const unprotected = (why: MessageLike, next: MessageLike) => {
         const since = old.get(uuid)?.state === "unprotected" ? old.get(uuid)?.since : undefined;
         return {
           uuid,
           name,
           state: "unprotected",
           since: since ?? this.#o.clock(),
-          why,
+          ...explained(why),
           ...withFields("next", next),
         };
       };
@@ -123,16 +132,19 @@ export class Report {
           next: { what: msg`it is not restarted until that can be read` },
         })
         : told.state === "running" && unfit !== undefined
-        ? unprotected(unfit, msg`no other host restarts it`)
+        ? unprotected(messageAt(record, "unfit"), msg`no other host restarts it`)
         : this.#shown(uuid, name, {
           ...told,
           ...next && { next },
-          why: [
-            told.why,
-            failed ?? [],
-            outdated ? `${outdated}, and does not report if this one has ended` : [],
-            reduced(told, policy),
-          ].flat().join("; "),
+          why: joined(
+            [
+              told.why,
+              failed ?? [],
+              outdated ? `${outdated}, and does not report if this one has ended` : [],
+              reduced(told, policy),
+            ].flat(),
+            "; ",
+          ),
         });
       yield {
         ...shown,
@@ -148,7 +160,10 @@ export class Report {
   #shown(
     uuid: string,
     name: string,
-    { state, why, next, since }: Verdict<string> & { readonly since: number },
+    { state, why, next, since }: Omit<Verdict<string>, "why"> & {
+      readonly why: MessageLike;
+      readonly since: number;
+    },
   ): HaState {
     const now = performance.now();
     const nextin = next?.at === undefined ? undefined : Math.max(0, Math.ceil((next.at - now) / 1_000));
@@ -157,7 +172,7 @@ export class Report {
       name,
       state,
       since: Math.round(this.#o.clock() - now + since),
-      why,
+      ...explained(why),
       ...withFields("next", next?.what ?? ""),
       nextin,
     };
@@ -203,7 +218,8 @@ export class Report {
         reason: msg`high availability is frozen; run [virtx ha thaw]`,
       });
     }
-    for (const { uuid, name, state, why, host } of vms) {
+    for (const vm of vms) {
+      const { uuid, name, state, host } = vm;
       // The host of a VM that is blocked may be dead, so all hosts report that.
       const isWanted = state === "blocked" || host === self;
       if (ALARMING.includes(state) && isWanted) {
@@ -211,13 +227,18 @@ export class Report {
         report(`HA of VM ${uuid}`, {
           code,
           subject: `vm:${uuid}`,
-          reason: msg`VM "${name}" is ${state}: ${why}`,
+          reason: msg`VM "${name}" is ${state}: ${messageAt(vm, "why")}`,
         });
       }
     }
     for (const cause of this.#causes) if (!causes.has(cause)) health.clear(cause);
     this.#causes = causes;
   }
+}
+
+/** A reason only gets fields for its commands. With them, private scopes no longer read its plain parts. */
+function explained(why: MessageLike): WithFields<"why"> {
+  return Message.from(why).commands.length > 0 ? withFields("why", why) : { why: String(why) };
 }
 
 /** A reminder that the owner has accepted less safety. */

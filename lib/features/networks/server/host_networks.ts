@@ -163,7 +163,7 @@ export class HostNetworks implements AsyncDisposable {
     if (request.step !== "sync") return await this.#agent.probe(request);
     const network = this.#o.networks.cached.get(request.network ?? "");
     const blocked = network && onHost(network, this.#hostName) && blockade(this.#notes, network);
-    const isOutdated = this.#problems.values().some((problem) => problem === OUTDATED_AGENT);
+    const isOutdated = this.#problems.values().some((problem) => String(problem) === OUTDATED_AGENT);
     const { networks, firewalls, sets, forwards } = this.#o;
     return {
       rejected: networks.flaw ?? firewalls.stored.flaw ?? sets.flaw ?? forwards.flaw ??
@@ -205,7 +205,7 @@ export class HostNetworks implements AsyncDisposable {
     const network = networks.cached.get(name) ?? await networks.of(name);
     if (!network) return "the cluster has no such network";
     if (!onHost(network, this.#hostName)) return "it has no uplink on this host";
-    if (this.#problems.get(name) !== "") await orRefusal(this.#pushes.run());
+    if (this.#problems.get(name)?.toString() !== "") await orRefusal(this.#pushes.run());
     if (monitor.domain(vm) && monitor.hasBridge(bridgeOf(name))) return undefined;
     return this.#problems.get(name)?.toString() || undefined;
   }

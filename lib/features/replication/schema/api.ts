@@ -10,6 +10,7 @@ import { isBitrate } from "../model/bitrate.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, FilePool, SelectionSchema, SettingsSchema } from "./objects.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
+import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
 const RemoteSettings = z.strictObject({
   quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
@@ -72,6 +73,7 @@ export const RemoteList = z.object({
       name: text("Its name in this cluster"),
       state: z.enum(["invited", "online", "unreachable"]),
       error: text("Why it is unreachable"),
+      error_fields: MessageFieldsSchema,
       address: text("HOST:PORT; empty while it is only invited"),
       host: Uuid.openapi({ description: "The host that serves it" }),
       pool: text("The pool for disks that its map does not name"),
@@ -97,7 +99,9 @@ const ProgressSchema = z.object({
   late: flag("Whether that is too long ago"),
   activity: text("What is being done, or empty"),
   error: text("Why the last cycle has failed, or empty"),
+  error_fields: MessageFieldsSchema,
   obstacle: text("What would prevent a promotion, or empty"),
+  obstacle_fields: MessageFieldsSchema,
   sent: int64("Bytes that the last cycle has sent"),
   size: int64("Bytes that the replica takes here"),
   points: z.array(

@@ -2,14 +2,14 @@
 import { logFailure } from "../../../diagnostics/defect.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { Runstate } from "../../../model/enums.ts";
-import { errorMessage, VirtxError } from "../../../model/error.ts";
+import { errorDetail, errorMessage, VirtxError } from "../../../model/error.ts";
 import { GapReports } from "../../../scheduler/jobs/gap_reports.ts";
 import { inBackground } from "../../../std/background.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type * as z from "../../../wire/zod.ts";
 import { receives } from "../model/roles.ts";
-import { type MessageLike, msg } from "../../../model/message.ts";
+import { type Message, type MessageLike, msg, withFields } from "../../../model/message.ts";
 import type { RemoteFenceOptions, ReplicateOptions, TestOptions, Verified } from "../schema/api.ts";
 import type { Remote, Replication } from "../schema/objects.ts";
 import { RemoteAdministration } from "./remotes/administration.ts";
@@ -73,7 +73,7 @@ export class Replicator implements AsyncDisposable {
   /** Outdated VMs and twins whose guests are being paused. */
   readonly #pausing = new Set<string>();
   /** Why the unfinished work on a VM has failed last. */
-  readonly #failures = new Map<string, string>();
+  readonly #failures = new Map<string, Message>();
 
   constructor(site: Site) {
     this.site = site;
@@ -122,10 +122,15 @@ export class Replicator implements AsyncDisposable {
         ? replicaStatus(record, this.replicas.summaries.get(vm), this.receiver.obstacleOf(vm), clock())
         : sourceStatus(record, this.senders.stateOf(record), clock());
       if (role === "source" && inventory.vm(vm) === undefined) {
-        return { ...status, late: false, error: "the VM was deleted; its replica is kept" };
+        return {
+          ...status,
+          late: false,
+          error: "the VM was deleted; its replica is kept",
+          error_fields: undefined,
+        };
       }
       if (role === "source") return { ...status, ...startFieldsOf(inventory.vm(vm)?.custom ?? []) };
-      return { ...status, error: this.#failures.get(vm) ?? "" };
+      return { ...status, ...withFields("error", this.#failures.get(vm) ?? "") };
     });
   }
 
@@ -327,8 +332,8 @@ export class Replicator implements AsyncDisposable {
       await task();
       this.#failures.delete(vm);
     } catch (error) {
-      const isNew = this.#failures.get(vm) !== errorMessage(error);
-      this.#failures.set(vm, errorMessage(error));
+      const isNew = this.#failures.get(vm)?.text !== errorMessage(error);
+      this.#failures.set(vm, errorDetail(error));
       if (isNew) logFailure(this.site.log, "warn", "cannot finish the work on a replica yet", error, { vm });
     }
   }

@@ -13,6 +13,7 @@ import type { Site } from "./common/site.ts";
 import type { Sending } from "./source/senders.ts";
 import type { Summary } from "./target/replicas.ts";
 import { sourceFacts } from "../model/source_state.ts";
+import { messageAt, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
 
 /** A replication that this host looks after. */
 export interface Status extends Progress {
@@ -29,7 +30,7 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
   const { taken = 0, sent = 0, obstacle = "" } = last ?? {};
   const { verified, difference } = state.verification;
   // A first copy may take days. It is only late while it fails.
-  const isFirstCopy = !record.isArmed && (state.isComparing || state.isQueued) && error === "";
+  const isFirstCopy = !record.isArmed && (state.isComparing || state.isQueued) && String(error) === "";
   const late = !isFirstCopy && now - (taken || since) > lateAfterMs(record.settings);
   return {
     ...NOTHING,
@@ -38,7 +39,7 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
     synced: taken,
     late,
     activity,
-    error,
+    ...withFields("error", error),
     obstacle,
     sent,
     sentTotal,
@@ -51,14 +52,14 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
 export function replicaStatus(
   record: Replication,
   summary: Summary | undefined,
-  obstacle: string,
+  obstacle: MessageLike,
   now: number,
 ): Status {
   const { remote: _remote, ...facts } = summary ?? { remote: "" };
   const synced = summary?.points.at(-1)?.taken ?? 0;
   const late = synced > 0 && sourceFacts(record)?.state !== "deleted" &&
     now - synced > lateAfterMs(record.settings);
-  return { ...NOTHING, ...facts, record, uuid: record.vm, synced, late, obstacle };
+  return { ...NOTHING, ...facts, record, uuid: record.vm, synced, late, ...withFields("obstacle", obstacle) };
 }
 
 /** The faults by their causes. @param unaware the hosts of older versions */
@@ -68,11 +69,10 @@ export function faultsOf(
   unaware: readonly string[],
 ): ReadonlyMap<string, Fault> {
   const faults = new Map<string, Fault>();
-  for (
-    const { record: { vm, name, role }, synced, late, error, difference, isOverdue, obstacle } of statuses
-  ) {
+  for (const status of statuses) {
+    const { record: { vm, name, role }, synced, late, error, difference, isOverdue, obstacle } = status;
     const subject = receives(role) ? `object:replicas/${name}` as const : `vm:${vm}` as const;
-    const report = (code: Fault["code"], reason: string): unknown =>
+    const report = (code: Fault["code"], reason: MessageLike): unknown =>
       faults.set(`${vm} ${code}`, { code, subject, reason });
     if (role === "superseded") {
       const hasGuest = [Runstate.running, Runstate.paused].some((state) =>
@@ -87,13 +87,19 @@ export function faultsOf(
     } else if (late) {
       const minutes = Math.floor((clock() - synced) / 60_000);
       const age = synced > 0 ? `is ${minutes} minutes old` : "is not being updated";
-      report("replica_late", `the replica of "${name}" ${age}${error && `: ${error}`}`);
+      const why = error && msg`: ${messageAt(status, "error")}`;
+      report("replica_late", msg`the replica of "${name}" ${safe(age)}${why}`);
     }
     if (role === "source" && difference) report("replica_differs", `the replica of "${name}" ${difference}`);
     if (role === "source" && isOverdue && monitor.domain(vm) !== undefined) {
       report("replica_unverified", `the verification of the replica of "${name}" is overdue`);
     }
-    if (obstacle !== "") report("replica_unfit", `the replica of "${name}" could not take over: ${obstacle}`);
+    if (obstacle !== "") {
+      report(
+        "replica_unfit",
+        msg`the replica of "${name}" could not take over: ${messageAt(status, "obstacle")}`,
+      );
+    }
   }
   if (unaware.length > 0 && statuses.some(({ record }) => !receives(record.role))) {
     const reason = `${listed(unaware)} could start replicated VMs without asking their remotes`;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { Counter } from "../../../../diagnostics/metrics.ts";
-import { errorMessage } from "../../../../model/error.ts";
+import { errorDetail } from "../../../../model/error.ts";
 import { movedTo } from "../../../../model/cluster/ha_record.ts";
 import { newIdOfHost } from "../../../../model/cluster/host_id.ts";
 import { mayHold } from "../../../../model/lease.ts";
@@ -10,6 +10,7 @@ import { inBackground } from "../../../../std/background.ts";
 import type { Action, Change } from "../../model/decide/types.ts";
 import type { ObservedState } from "../observe/observer.ts";
 import { type HaParts, hostName, vmName } from "../observe/parts.ts";
+import { type Message } from "../../../../model/message.ts";
 
 /** The name of a restart among the operations, and who has asked for it. */
 const OPERATION = { op: "VmRestart", by: "high availability" } as const;
@@ -34,7 +35,7 @@ export class Executor {
   readonly #ended: () => void;
   readonly #underWay = new Set<string>();
   /** Why the last start on this host failed, by VM. */
-  readonly #failures = new Map<string, string>();
+  readonly #failures = new Map<string, Message>();
   readonly #restarts: Counter<"completed" | "failed">;
 
   /** @param ended is called after each action that has changed something */
@@ -58,7 +59,7 @@ export class Executor {
   }
 
   /** Why this host could not start a VM at its last attempt. */
-  failure(vm: string): string | undefined {
+  failure(vm: string): Message | undefined {
     return this.#failures.get(vm);
   }
 
@@ -147,7 +148,7 @@ export class Executor {
       log.warn("high availability: restarted", { vm, name: vmName(this.#o, vm), why: before.restarted?.why });
     } catch (error) {
       this.#restarts.add("failed");
-      this.#failures.set(vm, errorMessage(error));
+      this.#failures.set(vm, errorDetail(error));
       logFailure(log, "warn", "high availability cannot start a VM", error, { vm, attempt: record.attempts });
     }
     return true;

@@ -5,7 +5,7 @@ import { unfitness } from "../observe/fitness.ts";
 import type { ObservedState } from "../observe/observer.ts";
 import type { HaParts } from "../observe/parts.ts";
 import type { Executor } from "./executor.ts";
-import { joined } from "../../../../model/message.ts";
+import { joined, messageAt } from "../../../../model/message.ts";
 
 /** How often a record is checked although neither it nor the VM's definition has changed. */
 const CHECK_MS = 60_000;
@@ -83,11 +83,12 @@ export class Upkeep {
       }
       return this.#watchdog.has;
     };
-    const unfit = domain.xml === ""
-      ? record.unfit
-      : joined(await unfitness(this.#o, domain, record.policy, { hasWatchdog, wasFit: !record.unfit }), "; ")
-        .text || undefined;
+    const reasons = domain.xml === ""
+      ? messageAt(record, "unfit")
+      : joined(await unfitness(this.#o, domain, record.policy, { hasWatchdog, wasFit: !record.unfit }), "; ");
+    const unfit = reasons.text || undefined;
     if (unfit === record.unfit && !records.needsSigning(seen)) return false;
-    return await records.replace(domain.uuid, seen, { ...record, unfit });
+    const unfit_fields = reasons.commands.length > 0 ? reasons.fields : undefined;
+    return await records.replace(domain.uuid, seen, { ...record, unfit, unfit_fields });
   }
 }

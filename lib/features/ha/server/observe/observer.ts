@@ -3,7 +3,7 @@ import { isDefect, logPeriodicFailure } from "../../../../diagnostics/defect.ts"
 import { Renewals } from "../../../../lease/renewals.ts";
 import type { HaFreeze } from "../../../../model/api.gen.ts";
 import { HostState } from "../../../../model/enums.ts";
-import { errorMessage } from "../../../../model/error.ts";
+import { errorDetail, errorMessage } from "../../../../model/error.ts";
 import type { HaRecord, Incarnation } from "../../../../model/cluster/ha_record.ts";
 import type { HostSettings } from "../../../../model/cluster/host_settings.ts";
 import { deadAfterS, type LeaseHost, mayHold } from "../../../../model/lease.ts";
@@ -22,6 +22,7 @@ import { type HaParts, hostName, tooOld, vmName } from "./parts.ts";
 import { Placers } from "./placer.ts";
 import { QuietRecords } from "./quiet_records.ts";
 import { type StartRule, startRuleOf } from "../../../../model/definition/start_order.ts";
+import { type Message } from "../../../../model/message.ts";
 
 /** How often records are swept, see QuietRecords. Those of VMs in trouble are looked at each time. */
 const SWEEP_MS = 10_000;
@@ -41,7 +42,7 @@ export interface ObservedState {
   /** The records from which it was made, by VM. */
   readonly found: ReadonlyMap<string, Found<StoredHaRecord>>;
   /** Why nothing is done about a VM: one of its files cannot be read. By VM. */
-  readonly unreadable: ReadonlyMap<string, string>;
+  readonly unreadable: ReadonlyMap<string, Message>;
   readonly freeze: HaFreeze | undefined;
   /** Why this host does nothing. Undefined if it is a member. */
   readonly objection: string | undefined;
@@ -130,12 +131,12 @@ export class Observer {
       return this.blind(leases.fault ?? await leases.objection() ?? "this host is not in the lockspace");
     }
     const found = new Map<string, Found<StoredHaRecord>>();
-    const vms: VmView[] = [], unreadable = new Map<string, string>();
+    const vms: VmView[] = [], unreadable = new Map<string, Message>();
     await forEachConcurrently(LOOKERS, [...records.known.keys()], async (vm) => {
       // One damaged file must not keep all other VMs from being restarted.
       const view = await this.#vm(vm, found).catch(async (error) => {
         if (isDefect(error) || await storage.refusal({ atGlance: true })) throw error;
-        unreadable.set(vm, errorMessage(error));
+        unreadable.set(vm, errorDetail(error));
         const view = this.#unseen(vm, found.get(vm));
         return view && { ...view, isBusy: true };
       });

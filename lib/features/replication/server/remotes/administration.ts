@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes } from "node:crypto";
 import type { Mode } from "../../../../model/dry_run.ts";
-import { errorMessage, isAway, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, isAway, VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../../model/placement_rules.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
@@ -11,7 +11,7 @@ import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { receives } from "../../model/roles.ts";
 import { CONFIRMATION_MS } from "../../model/settings.ts";
-import { msg } from "../../../../model/message.ts";
+import { msg, withFields } from "../../../../model/message.ts";
 import type * as api from "../../schema/api.ts";
 import type { Remote } from "../../schema/objects.ts";
 import { Paired, type Pairing } from "../../schema/protocol.ts";
@@ -46,8 +46,8 @@ export class RemoteAdministration {
     const items = await Promise.all(Array.from((await remotes.all()).values(), async (remote) => {
       const { name, id, host, pool, quota, peer, downUntil = 0, selections = [] } = remote;
       const error = peer
-        ? await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS }).then(() => "", errorMessage)
-        : "";
+        ? await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS }).then(() => undefined, errorDetail)
+        : undefined;
       const own = records.filter((record) => record.remote === id);
       const receiving = own.filter(({ role }) => receives(role)).length;
       const hosts = (peer?.hosts ?? []).map(({ uuid, name }) => ({
@@ -57,7 +57,7 @@ export class RemoteAdministration {
       return {
         name,
         state: !peer ? "invited" as const : error ? "unreachable" as const : "online" as const,
-        error,
+        ...withFields("error", error ?? ""),
         address: peer?.address ?? "",
         host,
         pool,
@@ -66,7 +66,7 @@ export class RemoteAdministration {
         sending: own.length - receiving,
         receiving,
         hosts,
-        downuntil: error !== "" && downUntil > clock() ? downUntil : 0,
+        downuntil: error && downUntil > clock() ? downUntil : 0,
         selections,
       };
     }));

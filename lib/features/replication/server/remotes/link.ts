@@ -23,7 +23,10 @@ import {
 } from "../../schema/protocol.ts";
 import { STALL_MS, untilStalled } from "./stall.ts";
 import { Throttle } from "./throttle.ts";
+import { Message, msg } from "../../../../model/message.ts";
 
+/** The commands that a remote suggests to the cluster that has called it. */
+const FOR_THE_CALLER = /^virtx (vm replicate --keep 0|remote update --address|replica sync)$/;
 const ANSWER_MAX_BYTES = 4 << 20;
 const DEFAULT_TIMEOUT_MS = 600_000;
 const PROBE_MS = 10_000;
@@ -232,5 +235,21 @@ function refusalOf(name: string, error: VirtxError): VirtxError {
     ? "no_space"
     : "conflict";
   const issues = error.issues.map(({ field, message }) => `; ${field} ${message}`).join("");
-  return new VirtxError(code, `remote "${name}": ${error.message}${issues}`.slice(0, 1_000));
+  return new VirtxError(code, msg`remote "${name}": ${fromRemote(error.detail)}${issues}`.truncated(1_000));
+}
+
+/**
+ * A remote's message, as this cluster may use it. Its commands are for the remote, unless they are meant for
+ * its caller. It vouches for nothing, since the remote does not know who may read it here.
+ */
+export function fromRemote({ text, commands }: Message): Message {
+  const here = commands.flatMap(({ index, text, args }) =>
+    !FOR_THE_CALLER.test(text)
+      ? { index, text, args, scope: "remote" }
+      // A control must do what the text says.
+      : text === ["virtx", ...args].join(" ")
+      ? { index, text, args }
+      : []
+  );
+  return new Message(text, { subjects: [], commands: here, complete: false });
 }

@@ -50,7 +50,7 @@ export async function demote(
     const isMoved = await seed(site, store, record, point, remote).catch(async (error) => {
       if (!(error instanceof VirtxError) || !["storage", "conflict"].includes(error.kind)) throw error;
       await store.remove();
-      warnings.push(`its disks are sent here in full: ${error.message}`);
+      warnings.push(msg`its disks are sent here in full: ${error.detail}`);
       return false;
     });
     await fault?.("demotion.seeded");

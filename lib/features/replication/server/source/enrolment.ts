@@ -10,7 +10,7 @@ import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { entryFor } from "../../model/network_map.ts";
 import { DEFAULT_SETTINGS, type SettingsChange, withChange } from "../../model/settings.ts";
-import { msg } from "../../../../model/message.ts";
+import { type MessageLike, msg } from "../../../../model/message.ts";
 import type { ReplicateOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { Done } from "../../schema/protocol.ts";
@@ -154,7 +154,7 @@ export async function withdraw(
   vm: string,
   force: boolean,
   mode: Mode = {},
-): Promise<string | undefined> {
+): Promise<MessageLike | undefined> {
   const { replications, monitor, work, hypervisor } = site;
   const requireDeletable = async (): Promise<Replication | undefined> =>
     force ? await replications.of(vm) : await senders.source(vm);
@@ -164,9 +164,9 @@ export async function withdraw(
     const record = await requireDeletable();
     const warning = record && await discardReplica(remotes, record).catch((error) => {
       if (!(error instanceof VirtxError)) throw error;
-      if (force) return `the remote may still have the replica: ${error.message}`;
+      if (force) return msg`the remote may still have the replica: ${error.detail}`;
       const advice = isAway(error) ? "; --force ends the replication here only" : "";
-      throw new VirtxError(error.code, error.message + advice);
+      throw new VirtxError(error.code, msg`${error.detail}${advice}`);
     });
     if (site.inventory.vm(vm) !== undefined) await excludeFromSelections(site, vm);
     // Whoever forces this on an outdated VM has chosen to keep that one.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isAway, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, isAway, VirtxError } from "../../../../model/error.ts";
 import { objectionToStart } from "../../model/roles.ts";
 import { type MessageLike, msg } from "../../../../model/message.ts";
 import type { Remotes } from "../remotes/remotes.ts";
@@ -49,7 +49,7 @@ export async function requireRightToStart(
       ? msg`[virtx remote confirm-down ${remote.name}]`
       : msg`[virtx replica delete --force]`;
     throw passing(
-      msg`its replica may have been promoted, and ${error.message}; if you know it was not, run ${way}`,
+      msg`its replica may have been promoted, and ${errorDetail(error)}; if you know it was not, run ${way}`,
     );
   });
   if (standing === undefined) return;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { Fault } from "../../../../diagnostics/health.ts";
-import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, VirtxError } from "../../../../model/error.ts";
 import { vmsOfJob } from "../../../../scheduler/jobs/coverage.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { byName } from "../../../../std/by_name.ts";
@@ -10,6 +10,7 @@ import type { Site } from "../common/site.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { enrol } from "./enrolment.ts";
 import type { Senders } from "./senders.ts";
+import { mention, msg } from "../../../../model/message.ts";
 
 const RETRY_MS = 30_000;
 
@@ -77,8 +78,10 @@ export class Selections {
         await this.#enrol(vm, remote);
       } catch (error) {
         if (error instanceof VirtxError && error.code === "vm_busy") continue;
-        const reason = `"${name}" matches a selector of remote "${remote}", but: ${errorMessage(error)}`;
-        if (reason !== this.#failures.get(vm)?.fault.reason) {
+        const reason = msg`"${mention.vm(name, vm)}" matches a selector of remote "${remote}", but: ${
+          errorDetail(error)
+        }`;
+        if (reason.text !== this.#failures.get(vm)?.fault.reason.toString()) {
           logFailure(log, "warn", "cannot replicate a VM that a selector matches", error, { vm });
         }
         const fault = { code: "replica_missing", subject: `vm:${vm}`, reason } as const;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../../diagnostics/defect.ts";
-import { errorMessage, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, VirtxError } from "../../../../model/error.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
@@ -14,7 +14,7 @@ import {
   UNVERIFIED,
   type Verification,
 } from "../../model/verification.ts";
-import { msg } from "../../../../model/message.ts";
+import { type MessageLike, msg } from "../../../../model/message.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { filePools, type Site } from "../common/site.ts";
@@ -48,7 +48,7 @@ export interface Sending {
   /** On the monotonic clock. */
   dueAt: number;
   retryMs: number;
-  error: string;
+  error: MessageLike;
   activity: string;
   sentTotal: number;
   /** Set during a scheduled cycle. */
@@ -225,7 +225,7 @@ export class Senders {
         },
       });
       if (state.last === undefined) await this.onFirstPoint?.(record);
-      if (state.error !== "") site.log.info("a VM is replicated again", { vm });
+      if (String(state.error) !== "") site.log.info("a VM is replicated again", { vm });
       Object.assign(state, { last: result, error: "", dueAt: began + everyMs, retryMs: RETRY_MIN_MS });
       state.isQueued = false;
       if (verify) state.verifiesFrom = 0;
@@ -234,8 +234,8 @@ export class Senders {
       if (signal.aborted) throw signal.reason;
       if (verify) state.verifiesFrom = performance.now() + VERIFY_RETRY_MS;
       state.isQueued = error instanceof NoTurn;
-      const message = state.isQueued ? "" : errorMessage(error);
-      if (message !== "" && message !== state.error) {
+      const message = state.isQueued ? "" : errorDetail(error);
+      if (!state.isQueued && String(message) !== String(state.error)) {
         logFailure(site.log, "warn", "cannot replicate a VM", error, { vm });
       }
       Object.assign(state, {
@@ -256,7 +256,8 @@ export class Senders {
       const { last, error, isQueued, verification, verifiesFrom, dueAt } = this.stateOf(record);
       // A round begins at once, and then advances with the regular cycles.
       const from = verification.round ? Math.max(verifiesFrom, dueAt) : verifiesFrom;
-      return last && error === "" && !isQueued && from <= performance.now() && !this.isBusy(record.vm) &&
+      return last && String(error) === "" && !isQueued && from <= performance.now() &&
+        !this.isBusy(record.vm) &&
         isDue(verification, record.settings, this.#site.clock());
     });
     const verifiedOf = (record: Replication): number => this.stateOf(record).verification.verified;

@@ -25,6 +25,7 @@ import { arrivingDisks, choosePaths } from "./arriving_disks.ts";
 import { arrivingNets, firewallLosses } from "./arriving_nets.ts";
 import type { ReplicaStore } from "./store.ts";
 import { NAME_ADVICE } from "../../../../vm/ownership/name_claims.ts";
+import { joined, messageAt, type MessageLike } from "../../../../model/message.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover">;
@@ -36,7 +37,7 @@ export interface PromotionPlan extends Choices {
   /** How its firewall would be weaker than at the source. */
   readonly losses: readonly string[];
   /** What would keep the VM from starting on this host. */
-  readonly hindrances: readonly string[];
+  readonly hindrances: readonly MessageLike[];
   readonly warnings: readonly string[];
 }
 
@@ -86,13 +87,20 @@ export async function planPromotion(
   if (!verdict.fits) {
     throw new VirtxError(
       "conflict",
-      verdict.obstacles.map(({ message }) =>
-        message.replace(NAME_ADVICE, "rename one of them, or promote it with --name")
-      ).join("; "),
+      joined(
+        verdict.obstacles.map((obstacle) =>
+          obstacle.message.includes(NAME_ADVICE)
+            ? obstacle.message.replace(NAME_ADVICE, "rename one of them, or promote it with --name")
+            : messageAt(obstacle, "message")
+        ),
+        "; ",
+      ),
     );
   }
   const messages = verdict.warnings.map(({ message }) => message);
-  const hindrances = messages.filter((message) => /^it (cannot|can never) start here/.test(message));
+  const hindrances = verdict.warnings.map((warning) => messageAt(warning, "message")).filter(({ text }) =>
+    /^it (cannot|can never) start here/.test(text)
+  );
   const losses = await firewallLosses(
     site,
     vm,

@@ -35,7 +35,7 @@ import { pointOf, type Replicas } from "./replicas.ts";
 import { endReservation } from "./reservations.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
-import { msg } from "../../../../model/message.ts";
+import { joined, msg } from "../../../../model/message.ts";
 import { SourceRequests } from "./source_requests.ts";
 import { arrivalOf, certainLosses, foreseenLosses } from "./losses.ts";
 import { withSealedUserData } from "../../../../vm/changes/user_data.ts";
@@ -120,7 +120,7 @@ export class Promotions {
       if (record?.remote !== remote.id) throw new VirtxError("conflict", "it has no replica of the VM yet");
       requireCurrent(record, generation);
       const { plan } = await this.#planTakeover({ ...record, ...settings && { settings } }, undefined, xml);
-      if (plan.hindrances.length > 0) throw new VirtxError("conflict", plan.hindrances.join("; "));
+      if (plan.hindrances.length > 0) throw new VirtxError("conflict", joined(plan.hindrances, "; "));
       if (keepsFirewall) requireNoWeakening(plan.losses);
       this.#replicas.announced.add(vm);
       // The VM will ask its former cluster before it starts here.
@@ -243,7 +243,7 @@ export class Promotions {
     if (fence) await fenceRemote(this.#site, this.#remotes, await this.#remotes.withId(record.remote), mode);
     if (fence || confirm) return fence ? "fence devices" : "a confirmation";
     const way = "if you know that it is not running there, use --confirm-down; or use --fence";
-    throw new VirtxError("conflict", `${silence.message}; ${way}`);
+    throw new VirtxError("conflict", msg`${silence.detail}; ${way}`);
   }
 
   async #begin(

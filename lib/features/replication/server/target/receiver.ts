@@ -12,7 +12,7 @@ import { requireVariables } from "../../../../storage/firmware_variables.ts";
 import type { StatePart } from "../../../../storage/state_files.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { hasOwnLayer, type Point, withPoint } from "../../model/points.ts";
-import { msg } from "../../../../model/message.ts";
+import { joined, type MessageLike, msg } from "../../../../model/message.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import type { Begin, Begun, Commit, Committed } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
@@ -42,7 +42,7 @@ interface Verdict {
   /** A digest of the firewall rules that the VM would have here. */
   readonly rules: string;
   readonly at: number;
-  readonly obstacle: string;
+  readonly obstacle: MessageLike;
   readonly planned: PlannedVm | undefined;
 }
 
@@ -58,7 +58,7 @@ export class Receiver {
   }
 
   /** What would prevent the promotion of a replica, as of its last cycles. */
-  obstacleOf(vm: string): string {
+  obstacleOf(vm: string): MessageLike {
     return this.#verdicts.get(vm)?.obstacle ?? "";
   }
 
@@ -191,7 +191,7 @@ export class Receiver {
       await fault?.("replica.published");
       await this.#replicas.summarise(record, manifest);
       inBackground(this.#compact(record));
-      const obstacle = await this.#judge(record, point);
+      const obstacle = String(await this.#judge(record, point));
       // Of a replica that is unfit, the definition as it was sent is all that is known.
       const planned = this.#verdicts.get(record.vm)?.planned ??
         { ...subjectOf(record.vm, await store.definition(point)), losses: [] };
@@ -277,17 +277,17 @@ export class Receiver {
   }
 
   /** A promotion must not be the first time that anybody learns of a missing network. */
-  async #judge(record: Replication, point: Point): Promise<string> {
+  async #judge(record: Replication, point: Point): Promise<MessageLike> {
     const about = JSON.stringify([point.state.xml, record.settings.networks]);
     const known = this.#verdicts.get(record.vm);
     const isRecent = known?.about === about && performance.now() - known.at < VERDICT_MS;
-    const isSound = isRecent && known.obstacle === "" && !known.planned?.losses.length;
+    const isSound = isRecent && String(known.obstacle) === "" && !known.planned?.losses.length;
     if (isSound && known.rules === await this.#rulesOf(known.planned)) return "";
     const store = this.#replicas.store(record.vm);
     // The point is published, whatever this check finds or fails to find.
     const plan = await orRefusal(planPromotion(this.#site, store, record, point, {})).catch(() => undefined);
     if (plan === undefined) return known?.obstacle ?? "";
-    const obstacle = plan instanceof VirtxError ? plan.message : plan.hindrances.join("; ");
+    const obstacle = plan instanceof VirtxError ? plan.detail : joined(plan.hindrances, "; ");
     const planned = plan instanceof VirtxError ? undefined : plan;
     const rules = await this.#rulesOf(planned);
     this.#verdicts.set(record.vm, { about, at: performance.now(), obstacle, planned, rules });

@@ -89,7 +89,7 @@ export class SourceRequests {
       }
     } catch (error) {
       if (signal.aborted || !(error instanceof VirtxError)) throw error;
-      return lacking(error.message);
+      return lacking(error.detail);
     }
   }
 }

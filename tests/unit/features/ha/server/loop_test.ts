@@ -4,6 +4,9 @@ import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../lib/diagnostics/log.ts";
 import { DomainState } from "../../../../../lib/libvirt/bindings/constants.ts";
 import { MigrationType, Runstate } from "../../../../../lib/model/enums.ts";
+import { VirtxError } from "../../../../../lib/model/error.ts";
+import { messageAt, msg } from "../../../../../lib/model/message.ts";
+import { suggestionsIn } from "../../../../../lib/model/remedies/suggestions.ts";
 import { COLD_MIGRATION } from "../../../../../lib/model/vm.ts";
 import { MigrationRecords } from "../../../../../lib/registry/migration_record.ts";
 import { HaHost, OTHER } from "../../../../support/ha/ha_host.ts";
@@ -52,6 +55,16 @@ Deno.test("a host does not take over a VM that needs what it lacks", async () =>
   await ha.steps(LONG);
   assert.match(ha.shown(vm)?.why ?? "", /needs the mapping "gpu"/);
   assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.host], [Runstate.poweroff, OTHER]);
+});
+
+Deno.test("the reason why a restart has failed keeps its remedy", async () => {
+  await using ha = await HaHost.start();
+  const vm = await lostVm(ha);
+  const refusal = new VirtxError("conflict", msg`its disk is locked; see [virtx storage list]`);
+  ha.host.host.hypervisor.start = () => Promise.reject(refusal);
+  for (let step = 0; step < LONG && !ha.shown(vm)?.why.includes("is locked"); step++) await ha.steps(1);
+  const why = messageAt(ha.shown(vm) ?? {}, "why");
+  assert.deepEqual(suggestionsIn(why).map(({ action }) => action), ["storage list"], why.text);
 });
 
 Deno.test("a VM is not brought back after virsh destroy and virsh undefine", async () => {
