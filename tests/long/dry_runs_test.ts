@@ -210,6 +210,15 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     for (const signal of ["reset", "nmi", "rescan"]) await passes(`POST ${vm}/runstate/${signal}`);
     await passes(`POST ${vm}/runstate/keys`, { keys: ["a"] });
     await passes(`POST ${vm}/dump`);
+    for (
+      const [copy, body] of [["template", { name: "live" }], ["ova", { path: "/vms/ds/live.ova" }]] as const
+    ) {
+      const { findings } = await sendDry(`POST ${vm}/${copy}`, body);
+      assert.match(findings.warnings.join(), /only crash-consistent/);
+      const { operation } = await send(`POST ${vm}/${copy}`, body);
+      const ended = await cluster.daemon(1).json("GET", `/operations/${operation}`);
+      assert.equal(differenceOf(findings, findingsIn(new Response(), ended)), undefined, copy);
+    }
     await fails(`DELETE ${vm}/runstate/migrate`, null, /not_migrating/);
     await fails(`POST ${vm}/guest/password`, { user: "root", password: "secret" }, /no_guest_agent/);
     await fails(`POST ${vm}/guest/sshkeys`, { user: "root", keys: ["key"] }, /no_guest_agent/);

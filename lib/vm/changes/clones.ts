@@ -29,7 +29,7 @@ import type { VmWork } from "./work.ts";
 import { copyNotes } from "../../model/definition/second_vm.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { changesFirmware } from "../../model/definition/firmware.ts";
-import { msg, safe } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { requireNoStream } from "../../domain_xml/copies/streams.ts";
 
 /** Dependencies of {@link Original}. */
@@ -67,8 +67,8 @@ export interface TemporarySnapshot {
 /** Copies the disks of running VMs. */
 export interface LiveCloning {
   apply(original: string, plan: ChangePlan, control?: OperationControl): Promise<void>;
-  /** The dry run. */
-  check(original: string, sources: readonly string[], verb?: string): Promise<void>;
+  /** The dry run. Returns its warning. */
+  check(original: string, sources: readonly string[], verb?: string): Promise<MessageLike | undefined>;
   read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T>;
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads the disks of a VM as of one instant, whether it runs or not. */
+import type { MessageLike } from "../../model/message.ts";
 import type { MeasuredContent } from "../../storage/content.ts";
 import type { LiveCloning, LiveRead, Original, OriginalOptions } from "./clones.ts";
 
@@ -14,11 +15,15 @@ interface ReadableDisks {
   readonly signal: AbortSignal | undefined;
 }
 
-/** The dry run of {@link withDisks}. */
-export async function checkDisks(o: DiskReadOptions, original: Original, request: LiveRead): Promise<void> {
+/** The dry run of {@link withDisks}. Returns its warning. */
+export async function checkDisks(
+  o: DiskReadOptions,
+  original: Original,
+  request: LiveRead,
+): Promise<MessageLike | undefined> {
   const { uuid, sources, verb } = request;
   await original.contents(sources);
-  if (original.running) await (await o.liveClones()).check(uuid, sources, verb);
+  return original.running ? await (await o.liveClones()).check(uuid, sources, verb) : undefined;
 }
 
 export async function withDisks<T>(

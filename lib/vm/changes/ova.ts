@@ -37,7 +37,6 @@ export async function exportOva(
     const written = allDisks(def).filter(({ device }) => device !== DiskDevice.cdrom);
     const request = { uuid, verb: "export", control, sources: written.map(({ path }) => path) };
     await o.storage.appliances.requireFree(path);
-    if (isDryRun) return await checkDisks(o, original, request);
     if (original.running) control?.warn(msg`it keeps running, so the file lacks what it writes from now on`);
     const cds = new Map<string, string>();
     for (const [at, { path }] of allDisks(def).filter((disk) => !written.includes(disk)).entries()) {
@@ -48,24 +47,36 @@ export async function exportOva(
     }
     let tpm: string | undefined;
     let variables: Uint8Array<ArrayBuffer> | undefined;
-    const onSnapshot = async (): Promise<void> => {
-      const nvram = variablesFile(original.xml);
-      const store = o.storage.variables;
-      if (nvram) variables = await store.read(nvram) ?? await store.read(variablesPath(uuid));
+    const readTpm = async (): Promise<void> => {
       tpm = (await o.storage.tpm.read(tpm_state ? tpmOf(uuid, original.xml) : undefined))?.toBase64();
     };
-    await withDisks(o, original, { ...request, purpose: "export", onSnapshot }, (readable) => {
+    const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
+    const warnOfLosses = (): void => {
       if (def.tpm && tpm === undefined) {
         const why = tpm_state
           ? msg`there is none to copy`
           : msg`an OVA is not encrypted; --tpm-state includes it`;
         control?.warn(msg`its TPM state is left out, because ${why}`);
       }
-      const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
       if (snapshots.length > 0) control?.warn(msg`its snapshots are left out: ${safe(snapshots.join(", "))}`);
       if (userDataIn(original.xml)) {
         control?.warn(msg`its user-data is left out, but its disk may have a copy`);
       }
+    };
+    if (isDryRun) {
+      const ofDisks = await checkDisks(o, original, request);
+      if (ofDisks) control?.warn(ofDisks);
+      await readTpm();
+      return warnOfLosses();
+    }
+    const onSnapshot = async (): Promise<void> => {
+      const nvram = variablesFile(original.xml);
+      const store = o.storage.variables;
+      if (nvram) variables = await store.read(nvram) ?? await store.read(variablesPath(uuid));
+      await readTpm();
+    };
+    await withDisks(o, original, { ...request, purpose: "export", onSnapshot }, (readable) => {
+      warnOfLosses();
       const xml = withUserData(withoutPast(original.xml, uuid), undefined);
       const extras: Extras = { xml, tpm, snapshots, ha };
       const describe = (files: Parameters<typeof printOvf>[1]) =>

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
-import { msg } from "../../model/message.ts";
+import { allWarnings, type MessageLike, msg } from "../../model/message.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { architectureNamed } from "../../model/architecture.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
@@ -47,10 +47,7 @@ export class Templates implements TemplateUseCases {
     };
     const def = withoutHiddenUserData(storableDefinition(original.xml));
     const arch = architectureNamed(parsePlatform(original.xml).arch);
-    if (userDataIn(original.xml)) {
-      control?.warn(msg`its user-data is left out, but its disk has a copy unless you ran cloud-init clean`);
-    }
-    warnOfLocalVariables(original.xml, control);
+    warnOfLosses(original.xml, control);
     return await onStorage(
       msg`Cannot ${vms.what(uuid, verb)}`,
       () =>
@@ -63,13 +60,16 @@ export class Templates implements TemplateUseCases {
     );
   }
 
-  async checkMake(uuid: string, name: string): Promise<void> {
+  async checkMake(uuid: string, name: string): Promise<MessageLike | undefined> {
     const { storage, vms } = this.o;
     const verb = `make template "${name}" of`;
     const original = await Original.read(this.o, uuid, verb, true, true);
-    await onStorage(msg`Cannot ${vms.what(uuid, verb)}`, async () => {
-      await checkDisks(this.o, original, { uuid, verb, sources: writtenDisks(original.xml) });
+    const warnings: MessageLike[] = [];
+    warnOfLosses(original.xml, { warn: (text) => void warnings.push(text) });
+    return await onStorage(msg`Cannot ${vms.what(uuid, verb)}`, async () => {
+      const ofDisks = await checkDisks(this.o, original, { uuid, verb, sources: writtenDisks(original.xml) });
       await storage.images.requireFree(name);
+      return allWarnings([...warnings, ofDisks]);
     });
   }
 
@@ -93,4 +93,12 @@ export class Templates implements TemplateUseCases {
       return found;
     });
   }
+}
+
+/** Names what the template of a VM with this definition lacks. */
+function warnOfLosses(xml: string, control: Pick<OperationControl, "warn"> | undefined): void {
+  if (userDataIn(xml)) {
+    control?.warn(msg`its user-data is left out, but its disk has a copy unless you ran cloud-init clean`);
+  }
+  warnOfLocalVariables(xml, control);
 }

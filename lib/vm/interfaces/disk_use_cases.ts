@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DiskUsage, SnapshotList } from "../../model/api.gen.ts";
 import type { EditGuard, Mode } from "../../model/dry_run.ts";
+import type { MessageLike } from "../../model/message.ts";
 import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -72,8 +73,8 @@ export interface SnapshotUseCases {
 export interface TemplateUseCases {
   /** Copies a VM of this host that is off into a new image. */
   make(uuid: string, name: string, control?: OperationControl): Promise<Image>;
-  /** The dry run of {@link make}. */
-  checkMake(uuid: string, name: string): Promise<void>;
+  /** The dry run of {@link make}. Returns its warnings. */
+  checkMake(uuid: string, name: string): Promise<MessageLike | undefined>;
   /** The VMs of all hosts that have a disk that is linked to an image. */
   dependents(name: string): Promise<readonly { readonly uuid: string; readonly name: string }[]>;
 }

@@ -252,7 +252,7 @@ export interface VmChecks {
     mode?: Mode,
   ): Promise<MessageLike | undefined>;
   register(uuid: string): Promise<string | undefined>;
-  exportOva(uuid: string, path: string): Promise<void>;
+  exportOva(uuid: string, options: OvaExport): Promise<MessageLike | undefined>;
   abortMigration(uuid: string): Promise<void>;
 }
 

@@ -129,11 +129,11 @@ function cloneSource(o: CreateSourceOptions, uuid: string, original: Original, m
         provision: withSourceLayers(provision, original.xml),
       };
       // A real run makes this check when it takes the snapshot, for which it waits its turn.
-      if (original.running && mode.isDryRun) {
-        await (await o.liveClones()).check(uuid, provision.flatMap(({ disk }) => disk.source ?? []));
-      }
+      const warning = original.running && mode.isDryRun
+        ? await (await o.liveClones()).check(uuid, provision.flatMap(({ disk }) => disk.source ?? []))
+        : undefined;
       return {
-        warnings: [],
+        warnings: warningsAbout("clone_of", [warning]),
         xml: draft.newXml,
         predecessor: subjectOf(uuid, original.xml),
         runningOriginal: original.running,

@@ -330,7 +330,11 @@ export function createVmService(options: VmServiceOptions): VmService {
       update: (...args) => updates.check(...args),
       delete: async (...args) => warningText(await deletions.plan(...args)),
       register: (uuid) => registration.check(uuid),
-      exportOva: (uuid, path) => creations.exportOva(uuid, { path }, undefined, DRY_RUN),
+      async exportOva(uuid, options) {
+        const control = new OperationHandle();
+        await creations.exportOva(uuid, options, control, DRY_RUN);
+        return control.warningDetail;
+      },
       abortMigration: (uuid) => migrationUseCases.abort(uuid, DRY_RUN),
     },
 

@@ -24,7 +24,8 @@ import { QUICK, Tidying } from "./tidying.ts";
 import { beginScratchCopy, planScratchCopy, type ScratchCopyOptions } from "./scratch_copy.ts";
 import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
-import { msg, safe } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
+import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
 
@@ -46,7 +47,11 @@ type Options = SnapshotsOptions & ScratchCopyOptions & {
 export class LiveClones implements LiveCloning {
   constructor(private readonly o: Options) {}
 
-  async check(uuid: string, sources: readonly string[], verb: string = "clone"): Promise<void> {
+  async check(
+    uuid: string,
+    sources: readonly string[],
+    verb: string = "clone",
+  ): Promise<MessageLike | undefined> {
     this.o.runs.requireNone(uuid, this.o.vms.what(uuid, verb));
     await this.#locked(
       uuid,
@@ -57,6 +62,10 @@ export class LiveClones implements LiveCloning {
         else await checkSnapshot(this.o, vm, snapshotFor(await vm.read(), sources));
       },
     );
+    // Whether an agent freezes the guest only shows in the run.
+    return hasConnectedAgent(await this.o.hypervisor.liveXml(uuid))
+      ? undefined
+      : await this.#crashWarning(uuid);
   }
 
   async apply(uuid: string, plan: ChangePlan, control?: OperationControl): Promise<void> {
@@ -121,9 +130,14 @@ export class LiveClones implements LiveCloning {
     return await task({ sourceOf, check: () => Promise.resolve(undefined), signal });
   }
 
-  /** What the VM's owner has chosen needs no warning. */
   async #warnOfCrashConsistency({ uuid, control }: Pick<LiveRead, "uuid" | "control">): Promise<void> {
-    if (allowsFreeze(await this.o.hypervisor.definition(uuid))) control?.warn(safe(NOT_FROZEN));
+    const warning = await this.#crashWarning(uuid);
+    if (warning) control?.warn(warning);
+  }
+
+  /** What the VM's owner has chosen needs no warning. */
+  async #crashWarning(uuid: string): Promise<MessageLike | undefined> {
+    return allowsFreeze(await this.o.hypervisor.definition(uuid)) ? safe(NOT_FROZEN) : undefined;
   }
 
   async #take(

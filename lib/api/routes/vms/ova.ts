@@ -224,7 +224,7 @@ export function addOvaOperations(
     tracked: true,
     timeoutClass: "storage",
     failures: [...failures, "cancelled"],
-    dryRun: ({ uuid, body }) => vms.check.exportOva(uuid, body.path),
+    dryRun: ({ uuid, body }) => vms.check.exportOva(uuid, body),
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) => {
