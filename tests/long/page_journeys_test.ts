@@ -104,6 +104,19 @@ Deno.test("an administrator's journeys need neither the manual nor a shell", asy
       true,
     ]);
     await ui.press("Select all 13");
+    const update = await ui.does(
+      "Edit",
+      { Name: "patched", Description: "tested" },
+      "journey-snapshots-edit",
+    );
+    assert.deepEqual(update.slice(-5), ["pre-patch", "--name", "patched", "--description", "tested"]);
+    await sees(page, "Updated 13 snapshots");
+    assert.deepEqual(
+      (await lab.api("GET /snapshots")).items.map(({ name, description }) => `${name}: ${description}`),
+      FLEET.map(() => "patched: tested"),
+    );
+    await page.getByLabel("Select patched of app4").waitFor();
+    await ui.press("Select all 13");
     await ui.does("Delete");
     await sees(page, "No snapshots.");
     assert.deepEqual((await lab.api("GET /snapshots")).items, []);

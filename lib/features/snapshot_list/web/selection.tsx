@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Reverts to or deletes the snapshots of several VMs. */
+/** Reverts to, edits or deletes the snapshots of several VMs. */
 import { counted, nameList } from "../../../cli/output/human.ts";
 import type { ClusterSnapshot } from "../../../model/api.gen.ts";
 import { batchCall } from "../../../page/actions/bulk_forms.tsx";
@@ -9,6 +9,7 @@ import { type Call, call } from "../../../page/live/calls.ts";
 import type { VmRow } from "../../../page/live/messages.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { vmWords } from "../../../page/parts/command_line.tsx";
+import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import type { Offer } from "../../../page/parts/list.tsx";
 import { callsInTurn } from "../../../page/parts/in_turn.ts";
@@ -28,6 +29,7 @@ export function selectionOffers(snapshots: readonly ClusterSnapshot[]): readonly
   const isOnePerVm = new Set(chosen.map(({ vm }) => vm)).size === chosen.length;
   return [
     { label: "Revert", may: may && isOnePerVm, run: () => revert(chosen) },
+    { label: "Edit", may, run: () => edit(chosen, isOnePerVm) },
     { label: "Delete", may, isDangerous: true, run: () => remove(chosen) },
   ];
 }
@@ -70,6 +72,35 @@ function revert(chosen: readonly Chosen[]): void {
       ],
       done: "",
     }),
+  });
+}
+
+/** @param mayRename false if two snapshots of one VM would get the same name */
+function edit(chosen: readonly Chosen[], mayRename: boolean): void {
+  const what = counted(chosen.length, "snapshot");
+  showForm({
+    title: `Edit ${what}`,
+    action: `Save ${what}`,
+    children: <p class="muted">{membersText(chosen)}</p>,
+    initial: { name: "", description: "" },
+    fields: ({ name }) => [
+      mayRename && { key: "name", label: "Name", placeholder: "Unchanged" },
+      { key: "description", label: "Description", placeholder: "Unchanged", isRequired: !name },
+    ],
+    plan({ name, description }) {
+      const body = { ...name && { name }, ...description && { description } };
+      const calls = chosen.map(({ vm, snapshot }) => ({
+        name: `${snapshot.name} of ${vm.name}`,
+        call: call("PUT /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name: snapshot.name }, body }),
+      }));
+      const words = wordsOf("update", chosen);
+      return {
+        call: callsInTurn(calls, { noun: "snapshot", verb: "update", doing: "Updating", done: "Updated" }),
+        words: words.length > 0 ? [...words, ...flags(body)] : [],
+        effects: ["Their data stays the same. Keep this tab open until the end."],
+        done: "",
+      };
+    },
   });
 }
 
