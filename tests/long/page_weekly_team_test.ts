@@ -52,8 +52,9 @@ Deno.test("an administrator gives teams their own space in the web UI", async (t
     await page.getByRole("link", { name: "Manual" }).click();
     const manual = await opened;
     await manual.waitForURL("/manual/storage/trash");
-    await manual.getByRole("link", { name: "Contents" }).click();
-    await manual.getByRole("link", { name: "Teams", exact: true }).click();
+    const sidebar = manual.getByRole("navigation", { name: "Manual" });
+    await sidebar.getByText("Security", { exact: true }).click();
+    await sidebar.getByRole("link", { name: "Teams", exact: true }).click();
     await manual.getByRole("heading", { name: "Private scopes" }).waitFor();
     await manual.waitForLoadState();
     await browser.inspect(manual, "manual");
