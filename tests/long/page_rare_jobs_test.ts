@@ -144,7 +144,7 @@ Deno.test("an administrator manages hosts, LUNs and appliances in the web UI", a
     const source = "Or a path on the shared storage";
     const script = "mkdir /vms/ds/in; cd /vms/ds/in; cat > a.ovf; qemu-img create -f vmdk os.vmdk 2M";
     await cli.host.exec(["sh", "-ec", script], { stdin: APPLIANCE });
-    await ui.press("Import a file");
+    await ui.press(/^Import a file/);
     await ui.fill({ [source]: "/vms/ds/in" });
     await ui.press("Continue");
     await ui.fill({ Name: "app", Host: "virt1", Mode: "a", password: "ses" });

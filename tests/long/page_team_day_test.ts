@@ -70,7 +70,7 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
   const networks = () => page.getByLabel("Network", { exact: true }).locator("option").allInnerTexts();
 
   await ui.job("it launches a VM with a password, on a granted bridge", "/ui/vms/new", async () => {
-    await ui.press("Launch");
+    await ui.press(/^Launch/);
     await ui.fill({ Name: "shop", Password: "s3cret #1", vCPUs: "1", Memory: "128 MiB", Disk: "200 GiB" });
     assert.deepEqual(await networks(), ["blue", "Bridge br1"]);
     await sees(page, "Disk quota exceeded: 200 GiB requested, 1.98 GiB of 2 GiB left");

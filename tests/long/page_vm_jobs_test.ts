@@ -275,7 +275,7 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await choose("Export OVA");
     await ui.submit();
     await page.goto("/ui/vms/new");
-    await ui.press("Import a file");
+    await ui.press(/^Import a file/);
     await ui.fill({ File: await download("/vms/ds/old.ova") });
     await ui.look("import-file");
     await ui.press("Continue");
@@ -301,9 +301,10 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     await cli.must("virtx vm backup web1");
     await cli.shows("virtx vm list --ip 192.0.2.77", /web1/);
     await page.reload();
-    for (const text of [/^32 MiB$/, /^<?\d+m$/, /m ago$/, "192.0.2.77", /^web$/]) {
-      await sees(rowOf(page, "web1"), text);
-    }
+    for (const text of [/m ago$/, "192.0.2.77", /^web$/]) await sees(rowOf(page, "web1"), text);
+    // Narrower windows give the room of the disks and the uptime to the tags.
+    await page.setViewportSize({ width: 1600, height: 900 });
+    for (const text of [/^32 MiB$/, /^<?\d+m$/]) await sees(rowOf(page, "web1"), text);
     await ui.look("table");
     await page.getByRole("searchbox").fill("192.0.2.77");
     await sees(page, /^1 (of|VM)/);

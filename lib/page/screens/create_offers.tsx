@@ -22,7 +22,6 @@ export function CreateOffers({ offers }: { readonly offers: readonly CreateOffer
         <button
           key={offer.label}
           type="button"
-          aria-label={offer.label}
           onClick={() => take(offer)}
         >
           <strong>{offer.label}</strong>
