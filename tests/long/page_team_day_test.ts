@@ -67,12 +67,13 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
   await admin.page.context().close();
   const ui = await signedIn(token);
   const { page } = ui;
-  const networks = () => page.getByLabel("Network", { exact: true }).locator("option").allInnerTexts();
+  const networks = (form: "dialog" | "main") =>
+    page.getByRole(form).getByLabel("Network", { exact: true }).locator("option").allInnerTexts();
 
   await ui.job("it launches a VM with a password, on a granted bridge", "/ui/vms/new", async () => {
     await ui.press(/^Launch/);
     await ui.fill({ Name: "shop", Password: "s3cret #1", vCPUs: "1", Memory: "128 MiB", Disk: "200 GiB" });
-    assert.deepEqual(await networks(), ["blue", "Bridge br1"]);
+    assert.deepEqual(await networks("dialog"), ["blue", "Bridge br1"]);
     await sees(page, "Disk quota exceeded: 200 GiB requested, 1.98 GiB of 2 GiB left");
     const words = await ui.submit({ Disk: "512 MiB", Network: "bridge=br1" }, "team-launch");
     assert.doesNotMatch(words.join(" "), /s3cret/);
@@ -84,7 +85,7 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
 
   await ui.job("it is offered and shown only its own", "/ui/vms/new", async () => {
     await page.getByLabel("web", { exact: true }).waitFor();
-    assert.deepEqual(await networks(), ["Managed network blue", "Bridge br1", "None"]);
+    assert.deepEqual(await networks("main"), ["Managed network blue", "Bridge br1", "None"]);
     await ui.fill({ Network: "bridge=br1", Password: "x" }, page.locator("main"));
     await ui.look("team-new-vm");
     const screens = {
