@@ -180,6 +180,21 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes("DELETE /trash");
   });
 
+  await step("isolation and protected backups", async () => {
+    const nic = { name: "br0", nettype: NetType.bridge, model: NetModel.virtio, mac: "" };
+    const { path } = await another("suspect", { nets: [nic] });
+    await passes(`POST ${path}/isolation`);
+    await passes(`DELETE ${path}/isolation`);
+    await fails(`POST /vms/${nobody}/isolation`, null, /no_such_vm/);
+    const backup = `${path}/backups?name=${(await passes(`POST ${path}/backups`)).answer.name}`;
+    await passes(`PUT ${backup}`, { protected: true });
+    await fails(`DELETE ${backup}`, null, /protected/);
+    await passes(`PUT ${backup}`, { protected: false });
+    await passes(`DELETE ${backup}`);
+    await fails(`PUT ${backup}`, { protected: true }, /no_such_backup/);
+    await passes(`DELETE ${path}`, { deletestorage: true, now: true });
+  });
+
   await step("starts that libvirt or QEMU would refuse", async () => {
     const nic = { name: "br0", nettype: NetType.bridge, model: NetModel.virtio, mac: "" };
     const cases: [object, RegExp][] = [[{ nets: [{ ...nic, name: "br77" }] }, /there is no bridge "br77"/]];
