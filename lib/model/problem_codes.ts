@@ -333,6 +333,11 @@ export const PROBLEM_CODES = {
     "Stored record is unreadable",
     msg`Upgrade the host if a later version wrote the file; otherwise inspect it`,
   ],
+  replica_discarded: [
+    "warning",
+    "A source has deleted its replica",
+    msg`Ask its administrators whether they meant to; [virtx remote update --trash] keeps such replicas`,
+  ],
   replica_late: [
     "warning",
     "Replica is behind",

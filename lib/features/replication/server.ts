@@ -20,6 +20,7 @@ import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
 import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
+import { TRASH_CAPABILITY } from "./model/trash.ts";
 import { replicationAssociations } from "./server/associations.ts";
 import { isLoopback } from "../../daemon/value_types.ts";
 import { ownCapabilities } from "../../model/cluster/capabilities.ts";
@@ -27,7 +28,7 @@ import { ownCapabilities } from "../../model/cluster/capabilities.ts";
 const TICK_MS = 5_000;
 
 export const replicationFeature: ServerFeature<LazyReplicator> = {
-  capabilities: ["remote_bandwidth", "replication", SOURCE_STATES_CAPABILITY],
+  capabilities: ["remote_bandwidth", "replication", SOURCE_STATES_CAPABILITY, TRASH_CAPABILITY],
   objectKinds: [{ id: "RemoteObject", kind: REMOTES }, { id: "ReplicationObject", kind: REPLICATIONS }],
 
   open(host) {

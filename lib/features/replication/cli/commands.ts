@@ -14,6 +14,11 @@ const REMOTE_SETTINGS: readonly Flag[] = [
     summary: "What all VMs together may send to it per second, such as 20Mbit or 5MiB; 0: unlimited",
   },
   {
+    name: "trash",
+    value: "<days>",
+    summary: "Keep what it deletes or overwrites of its replicas for so long: 14d; 0: not at all",
+  },
+  {
     name: "pool",
     value: "<pool>",
     kind: "storage",

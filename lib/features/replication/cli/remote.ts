@@ -8,7 +8,7 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { isForPeople } from "../../../cli/output/format.ts";
 import { instant, instantOrNull } from "../../../cli/output/human.ts";
-import { formatSize, sizeOf } from "../../../cli/output/units.ts";
+import { daysOf, formatSize, sizeOf } from "../../../cli/output/units.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { findPool, poolsIfKnown } from "../../../client/pools.ts";
 import type { BodyOf } from "../../../client/routes.ts";
@@ -85,10 +85,18 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
         wide: true,
         terminalOnly: true,
       },
+      {
+        heading: "TRASH",
+        text: ({ trashdays }) => trashdays ? `${trashdays}d` : "",
+        wide: true,
+        terminalOnly: true,
+      },
     ],
     record: (remote) => ({
       ...remote,
       host: hostName(remote.host),
+      trashdays: remote.trashdays ?? 0,
+      peertrashdays: remote.peertrashdays ?? null,
       downuntil: instantOrNull(remote.downuntil),
     }),
   }, items);
@@ -164,6 +172,7 @@ async function settingsOf(cluster: Cluster, input: Input): Promise<BodyOf<"PUT /
   return {
     quota: sizeOf(input.string("quota"), "--quota"),
     bitrate: bandwidth === undefined ? undefined : parseBitrate(bandwidth),
+    trashdays: daysOf(input.string("trash"), "--trash"),
     pool: pool && (await findPool(cluster, pool, await poolsIfKnown(cluster, undefined, host))).name,
     host,
   };

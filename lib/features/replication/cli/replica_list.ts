@@ -71,6 +71,8 @@ export async function get({ cluster, printer, out, now }: Context, input: Input)
     ["Replicated", `${directionOf(replica)}, every ${intervalText(replica.every)}`],
     ["State", [stateOf(replica), replica.activity].filter(Boolean).join(", ")],
     ["At the source", replica.sourcestate ?? ""],
+    ["Discarded", replica.discarded ? `${dated(replica.discarded)}, by its source` : ""],
+    ["Kept until", replica.keptuntil ? instant(replica.keptuntil) : ""],
     ["Error", replica.error],
     ["Obstacle", replica.obstacle],
     ...(replica.losses ?? []).map((loss): DetailLine => ["If it moves", loss]),
@@ -86,8 +88,11 @@ export async function get({ cluster, printer, out, now }: Context, input: Input)
     ["Pools", mapPairs(replica.pools).join(", ")],
     ["Networks", mapPairs(replica.networks).join(", ")],
     ...replica.points.toReversed().map((
-      { id, taken, suspect },
-    ): DetailLine => [`Point ${id.slice(0, 8)}`, dated(taken) + (suspect ? ", suspect" : "")]),
+      { id, taken, suspect, held },
+    ): DetailLine => [
+      `Point ${id.slice(0, 8)}`,
+      dated(taken) + (suspect ? ", suspect" : "") + (held ? ", held" : ""),
+    ]),
   ];
   const details = (): string =>
     renderDetails([{ lines: lines.filter(([, text]) => text !== "") }], out.colours);
@@ -108,6 +113,13 @@ function recordOf(replica: Replica): Readonly<Record<string, unknown>> {
     verify: replica.verify ?? VERIFY_DEFAULT_S,
     verified: instantOrNull(replica.verified ?? 0),
     difference: replica.difference ?? "",
-    points: points.map(({ id, taken, suspect = false }) => ({ id, taken: instant(taken), suspect })),
+    discarded: instantOrNull(replica.discarded ?? 0),
+    keptuntil: instantOrNull(replica.keptuntil ?? 0),
+    points: points.map(({ id, taken, suspect = false, held = false }) => ({
+      id,
+      taken: instant(taken),
+      suspect,
+      held,
+    })),
   };
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Words and flags that the CLI and the web UI share. */
 import { selectorText } from "../../../cli/changes/stored_selector.ts";
-import { amount } from "../../../cli/output/human.ts";
+import { amount, instant } from "../../../cli/output/human.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import type { Remote, Replica } from "../../../model/api.gen.ts";
 import type { StartRule } from "../../../model/definition/start_order.ts";
@@ -11,10 +11,13 @@ import { VERIFY_DEFAULT_S } from "../model/settings.ts";
 import type { Difference } from "../model/verification.ts";
 
 /** The state in a word or two. */
-export function stateOf({ role, late, error, activity, synced, obstacle, sourcestate }: Replica): string {
+export function stateOf(
+  { role, late, error, activity, synced, obstacle, sourcestate, discarded }: Replica,
+): string {
   if (role === "superseded") return "outdated";
   if (role === "yielded") return "handing over";
   if (role === "promoting") return "promoting";
+  if (discarded) return "discarded";
   if (sourcestate === "deleted") return "deleted";
   if (late) return "late";
   if (error !== "") return "failing";
@@ -46,8 +49,9 @@ export function bytesText(bytes: number): string {
 
 /** What there is to know or do about a replica, beside its state. */
 export function noteOf(
-  { role, error, obstacle, difference, activity, sourcestate, losses }: Replica,
+  { role, error, obstacle, difference, activity, sourcestate, losses, discarded, keptuntil }: Replica,
 ): string {
+  if (discarded) return `its source has deleted it${keptuntil ? `; kept until ${instant(keptuntil)}` : ""}`;
   if (sourcestate === "deleted") return "the VM was deleted at its source";
   // Unlike the other losses, this one stops a switchover.
   const weakening = losses?.some((loss) => loss.startsWith(WEAKENING_PREFIX))

@@ -12,7 +12,8 @@ export interface SitePromotion {
 /** Chooses among the replicas from one remote, when all of its VMs are taken over. */
 export function planSitePromotion(replicas: readonly Replica[]): SitePromotion {
   const deleted = replicas.filter(({ sourcestate }) => sourcestate === "deleted");
-  const existing = replicas.filter(({ sourcestate }) => sourcestate !== "deleted");
+  const discarded = replicas.filter(({ sourcestate, discarded }) => sourcestate !== "deleted" && discarded);
+  const existing = replicas.filter(({ sourcestate, discarded }) => sourcestate !== "deleted" && !discarded);
   // Only one can have the name here, and the source may have been lost before it could report a deletion.
   const older = new Set(
     Map.groupBy(existing, ({ name }) => name).values()
@@ -23,9 +24,10 @@ export function planSitePromotion(replicas: readonly Replica[]): SitePromotion {
     promoted: existing.filter((replica) => !older.has(replica)),
     notes: [
       ...deleted.map(note("it was deleted at its source")),
+      ...discarded.map(note("its source has ended the replication; promote it by name")),
       ...[...older].map(note("a replica with newer data has its name; promote it under another name")),
     ],
-    isComplete: older.size === 0,
+    isComplete: older.size + discarded.length === 0,
   };
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The points in time of a replica, and the files that hold them. */
+import { keptPoints, NO_TRASH, type Trash, withHold } from "./trash.ts";
 
 /** A disk of a replica at one point in time. */
 export interface ReplicaDisk {
@@ -32,6 +33,8 @@ export interface Point {
   readonly state: StateDigests;
   /** Whether the replica was found to be wrong while it had this point. A repair makes a new one. */
   readonly isSuspect?: boolean | undefined;
+  /** See trash.ts. */
+  readonly heldAt?: number | undefined;
 }
 
 /** A replica's content. */
@@ -53,12 +56,12 @@ export function hasOwnLayer({ points }: History, { files }: ReplicaDisk): boolea
 }
 
 /** Makes the incoming disks the latest point. If nothing has changed, that only gets the new time. */
-export function withPoint({ points }: History, point: Point, keep: number): History {
+export function withPoint({ points }: History, point: Point, keep: number, trash: Trash = NO_TRASH): History {
   const latest = points.at(-1);
   const all = latest && contentOf(latest) === contentOf(point)
     ? points.with(-1, { ...point, id: latest.id })
-    : [...points, point];
-  return { points: all.slice(-1 - keep), incoming: undefined };
+    : [...withHold(points, trash), point];
+  return { points: keptPoints(all, keep, trash), incoming: undefined };
 }
 
 function contentOf({ disks, state: { xml, uefi, tpm2, tpm12 } }: Point): string {

@@ -121,7 +121,7 @@ export function addProtocolOperations(
     answer: protocol.Hello,
   }, async ({ remotes }, remote, { body }) => {
     await remotes.learn(remote, body);
-    return remotes.greeting;
+    return { ...remotes.greeting, trashDays: remote.trashDays };
   });
 
   add({

@@ -8,6 +8,7 @@ import { byName } from "../../../std/by_name.ts";
 import { parse } from "../../../wire/check.ts";
 import type * as z from "../../../wire/zod.ts";
 import { receives } from "../model/roles.ts";
+import { keptUntil } from "../model/trash.ts";
 import * as api from "../schema/api.ts";
 import { REPLICATIONS } from "../schema/objects.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
@@ -242,7 +243,9 @@ async function list(
       }
     },
   });
-  const items = records.map(({ vm, name, remote, role, generation, losses = [], settings, source }) => {
+  const items = records.map((record) => {
+    const { vm, name, remote, role, generation, losses = [], settings, source, discardedAt } = record;
+    const owner = discardedAt && known.values().find(({ id }) => id === remote);
     const error = missing.find(({ host }) => host === hosts.get(vm))?.reason ?? "";
     return {
       ...progress.get(vm) ?? { ...UNKNOWN, uuid: vm, error },
@@ -253,6 +256,8 @@ async function list(
       generation,
       losses,
       sourcestate: receives(role) ? sourceFacts({ generation, source })?.state : undefined,
+      discarded: discardedAt,
+      keptuntil: owner ? keptUntil(discardedAt, owner) : undefined,
     };
   });
   return { items: items.sort(byName) };

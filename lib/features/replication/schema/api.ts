@@ -9,8 +9,11 @@ import * as z from "../../../wire/zod.ts";
 import { isBitrate } from "../model/bitrate.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, FilePool, SelectionSchema, SettingsSchema } from "./objects.ts";
+import { TRASH_DAYS_MAX } from "../model/trash.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
 import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
+
+const TRASH_DAYS = "Days for which this cluster keeps what the remote deletes or overwrites of its replicas";
 
 const RemoteSettings = z.strictObject({
   quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
@@ -18,6 +21,7 @@ const RemoteSettings = z.strictObject({
     isBitrate,
     "must be 0, or from 100 kbit/s to 1000 Gbit/s",
   ).optional(),
+  trashdays: int32(`${TRASH_DAYS}; 0: not at all`, TRASH_DAYS_MAX).optional(),
   pool: FilePool.openapi({ description: "The pool for disks that its map does not name" }).optional(),
   host: Uuid.openapi({ description: "The host that serves it and keeps its replicas" }).optional(),
 });
@@ -79,6 +83,10 @@ export const RemoteList = z.object({
       pool: text("The pool for disks that its map does not name"),
       quota: int64("MiB; 0: unlimited"),
       bitrate: int64("Bits per second that may be sent to it; 0: unlimited").optional(),
+      trashdays: int32(TRASH_DAYS).optional(),
+      peertrashdays: int32(
+        "The remote's own setting, for this cluster's replicas there. Missing unless it is online",
+      ).optional(),
       sending: int32("How many VMs are replicated to it"),
       receiving: int32("How many replicas it has here"),
       hosts: z.array(z.object({ name: text("Its name"), fenced: flag("Whether it has a fence device") })),
@@ -109,6 +117,7 @@ const ProgressSchema = z.object({
       id: Uuid,
       taken: timestamp("The time that it shows"),
       suspect: flag("Whether the replica was found to be wrong while it had this point").optional(),
+      held: flag("Whether it is kept for the trashdays of the remote, whatever the source does").optional(),
     }),
   )
     .openapi({ description: "For a replica here, the oldest first" }),
@@ -133,6 +142,9 @@ export const ReplicaList = z.object({
       sourcestate: z.enum(SOURCE_STATES).openapi({
         description: "For a replica here: what its source last reported of the VM",
       }).optional(),
+      discarded: timestamp("For a replica here: when its source deleted it. Missing if it has not")
+        .optional(),
+      keptuntil: timestamp("When such a replica is deleted. Missing if its remote is gone").optional(),
       ...SettingsSchema.shape,
     }).openapi("Replica"),
   ),

@@ -66,6 +66,10 @@ const RemoteSchema = z.object({
   /** What all hosts together may send to it, in bit/s. Missing or 0 for no limit. */
   bitrate: z.int().min(0).optional(),
   pool: FilePool,
+  /** See model/trash.ts. Missing or 0: it can destroy its replicas. */
+  trashDays: z.int().min(0).optional(),
+  /** The replicas that it has lately deleted for good, with the first few names and the time of the last. */
+  discards: z.object({ count: z.int(), names: z.array(z.string()), at: z.int() }).optional(),
   invitation: z.object({ digest: Digest, expires: z.int() }).optional(),
   /** Missing until the other cluster has accepted the invitation. */
   peer: z.object({
@@ -102,6 +106,8 @@ const ReplicationSchema = z.object({
   isArmed: z.boolean(),
   /** For a replica: what its source has reported. */
   source: z.object({ generation: z.int(), state: z.enum(SOURCE_STATES), hasRun: z.boolean() }).optional(),
+  /** For a replica: when its source deleted it. It is only kept for the `trashDays` of the remote. */
+  discardedAt: z.int().optional(),
   /** For a replica: what came with its latest point. */
   reported: SourceReportSchema.optional(),
   /** As of the last cycle. They are stored, since they matter most when no cycle can run. */

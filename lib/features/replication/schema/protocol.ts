@@ -7,6 +7,7 @@ import { BATCH_PIECES } from "../model/pieces.ts";
 import { BLOCK_BYTES } from "../../../model/storage/disk_ranges.ts";
 import { ROLES } from "../model/roles.ts";
 import { Address, Digest, FilePool, RemoteHosts, SettingsSchema } from "./objects.ts";
+import { TRASH_DAYS_MAX } from "../model/trash.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
 import { LossesSchema, SourceReportSchema } from "./losses.ts";
 
@@ -45,6 +46,8 @@ export const Hello = z.object({
   hosts: RemoteHosts,
   /** Those that all of its hosts have. 0.4.0 sends none. */
   capabilities: z.array(z.string().max(64)).max(256).optional(),
+  /** In an answer: for how long it keeps what the asker deletes or overwrites. */
+  trashDays: z.int().min(0).max(TRASH_DAYS_MAX).optional(),
 }).openapi("RemoteHello");
 export const Pairing = Hello.extend({ secret: Digest, key: Digest, address: Address, cluster: Uuid })
   .openapi("RemotePairing");

@@ -9,6 +9,7 @@ import { alsoAbortedBy } from "../../../std/notices.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type * as z from "../../../wire/zod.ts";
 import { receives } from "../model/roles.ts";
+import { keptUntil } from "../model/trash.ts";
 import { type Message, type MessageLike, msg, withFields } from "../../../model/message.ts";
 import type { RemoteFenceOptions, ReplicateOptions, TestOptions, Verified } from "../schema/api.ts";
 import type { Remote, Replication } from "../schema/objects.ts";
@@ -23,7 +24,7 @@ import { Handovers } from "./source/handovers.ts";
 import { Selections } from "./source/selections.ts";
 import { Senders } from "./source/senders.ts";
 import { endStaging } from "./source/staging.ts";
-import { faultsOf, replicaStatus, sourceStatus, type Status } from "./status.ts";
+import { discardFaults, faultsOf, replicaStatus, sourceStatus, type Status } from "./status.ts";
 import { testReplica } from "./target/drill.ts";
 import { Promotions } from "./target/promotions.ts";
 import { Receiver } from "./target/receiver.ts";
@@ -39,6 +40,7 @@ import { Twins } from "./common/twins.ts";
 const GREETING_MS = 60_000;
 const PROBLEMS = [
   "replica_differs",
+  "replica_discarded",
   "replica_late",
   "replica_missing",
   "replica_promoted",
@@ -155,6 +157,8 @@ export class Replicator implements AsyncDisposable {
     const own = this.#own();
     this.senders.runDue(own.filter(({ vm, role }) => role === "source" && monitor.domain(vm) !== undefined));
     for (const record of own) this.#attend(record);
+    const remotes = [...this.site.remotes.cached.values()];
+    this.#expireDiscarded(own, remotes);
     this.#stateReports.follow(own.filter(({ role }) => role === "source"));
     this.#names.follow(own);
     this.sourceStates.follow(own);
@@ -163,6 +167,7 @@ export class Replicator implements AsyncDisposable {
     this.#selections.enrolNew();
     const faults = [
       ...faultsOf(this.site, this.statuses(own), unawareHosts(this.site)),
+      ...discardFaults(this.site, own, remotes),
       ...this.#selections.faults,
       ...this.#twins.faults(),
     ];
@@ -316,6 +321,14 @@ export class Replicator implements AsyncDisposable {
       inBackground(this.#reporting(vm, () => this.promotions.resume(vm)));
     }
     if (role === "superseded") this.#pause(vm, "pausing a VM whose replica was promoted while it ran");
+  }
+
+  #expireDiscarded(own: readonly Replication[], remotes: readonly Remote[]): void {
+    for (const { vm, remote, discardedAt } of own) {
+      if (discardedAt === undefined || this.replicas.locks.isLocked(vm)) continue;
+      if (this.site.clock() < keptUntil(discardedAt, remotes.find(({ id }) => id === remote))) continue;
+      inBackground(this.#reporting(vm, () => this.receiver.expire(vm)));
+    }
   }
 
   #pause(vm: string, message: string): void {

@@ -2,13 +2,15 @@
 /** What this host reports about its replicas and replicated VMs: lists, problems and metrics. */
 import type { Fault } from "../../../diagnostics/health.ts";
 import { Runstate } from "../../../model/enums.ts";
+import { msg } from "../../../model/message.ts";
 import { listed } from "../../../std/listed.ts";
 import { differenceText } from "../client/replicas.ts";
 import { receives } from "../model/roles.ts";
 import { lateAfterMs } from "../model/settings.ts";
 import { isOverdue } from "../model/verification.ts";
+import { DISCARD_REPORT_MS, keptUntil } from "../model/trash.ts";
 import type { Progress } from "../schema/api.ts";
-import type { Replication } from "../schema/objects.ts";
+import type { Remote, Replication } from "../schema/objects.ts";
 import type { Site } from "./common/site.ts";
 import type { Sending } from "./source/senders.ts";
 import type { Summary } from "./target/replicas.ts";
@@ -57,9 +59,38 @@ export function replicaStatus(
 ): Status {
   const { remote: _remote, ...facts } = summary ?? { remote: "" };
   const synced = summary?.points.at(-1)?.taken ?? 0;
-  const late = synced > 0 && sourceFacts(record)?.state !== "deleted" &&
+  const late = synced > 0 && sourceFacts(record)?.state !== "deleted" && record.discardedAt === undefined &&
     now - synced > lateAfterMs(record.settings);
   return { ...NOTHING, ...facts, record, uuid: record.vm, synced, late, ...withFields("obstacle", obstacle) };
+}
+
+/** The replicas that their sources have deleted, by cause. @param own the records of this host */
+export function discardFaults(
+  { hostUuid, clock }: Pick<Site, "hostUuid" | "clock">,
+  own: readonly Replication[],
+  remotes: readonly Remote[],
+): ReadonlyMap<string, Fault> {
+  const code = "replica_discarded";
+  const faults = new Map<string, Fault>();
+  for (const { vm, name, role, remote: id, discardedAt } of own) {
+    if (discardedAt === undefined || role !== "replica") continue;
+    const until = keptUntil(discardedAt, remotes.find((remote) => remote.id === id));
+    const end = until === Infinity ? msg`you delete it` : new Date(until).toISOString();
+    faults.set(`${vm} ${code}`, {
+      code,
+      subject: `object:replicas/${name}`,
+      reason: msg`the source of VM "${name}" has deleted its replica, which is kept until ${end}`,
+      remedy: msg`Recover it with [virtx replica promote], or drop it with [virtx replica delete]`,
+    });
+  }
+  for (const { id, name, host, discards } of remotes) {
+    if (host !== hostUuid || !discards || Math.abs(clock() - discards.at) >= DISCARD_REPORT_MS) continue;
+    const { count, names } = discards;
+    const more = count > names.length ? msg`, and ${count - names.length} more` : "";
+    const reason = msg`remote "${name}" has deleted the replicas of ${names.join(", ")}${more}`;
+    faults.set(`${id} ${code}`, { code, subject: `object:remotes/${name}`, reason });
+  }
+  return faults;
 }
 
 /** The faults by their causes. @param unaware the hosts of older versions */

@@ -9,7 +9,7 @@ import { useListed } from "../../../page/live/listed.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { confirmed, dateText, showSecret, twoLines } from "../../../page/objects/common.tsx";
 import { filePools } from "../../../page/objects/pools.tsx";
-import { invalid, NAME, parsed, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
+import { countIn, invalid, NAME, parsed, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
@@ -22,6 +22,7 @@ import { advised } from "../../../page/parts/advice.tsx";
 
 interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota" | "bitrate"> {
   readonly peer?: { readonly address: string };
+  readonly trashDays?: number;
   readonly selections?: Remote["selections"];
 }
 
@@ -35,6 +36,13 @@ const QUOTA = {
   widget: SizeField,
 } as const;
 const POOL = { key: "pool", label: "Pool for its replicas", isHalf: true } as const;
+const TRASH = {
+  key: "trashdays",
+  label: "Trash in days",
+  placeholder: "None",
+  hint:
+    "Keeps what it deletes or overwrites of its replicas. It can then not switch VMs over to this cluster.",
+} as const;
 const OWN_ADDRESS = {
   label: "Address of this cluster",
   placeholder: "As its hosts use it",
@@ -75,9 +83,10 @@ export function Remotes(): JSX.Element {
             counted(sending, "VM") + (bitrate ? `, at up to ${formatBitrate(bitrate)}` : ""),
             selections.map((one) => `Selector ${selectionText(one, hostName)}`).join("; "),
           )],
-        ["Keeps here", ({ receiving, quota, pool }) =>
+        ["Keeps here", ({ receiving, quota, pool, trashdays }) =>
           twoLines(
-            counted(receiving, "replica"),
+            counted(receiving, "replica") +
+              (trashdays ? `, with a trash of ${counted(trashdays, "day")}` : ""),
             quota ? `Up to ${formatSize(quota)} in ${pool}` : `In ${pool}`,
           )],
         ["Served by", ({ host }) => hostName(host)],
@@ -128,13 +137,14 @@ async function invite(): Promise<void> {
   showForm({
     title: "Invite a cluster",
     action: "Invite",
-    initial: { name: "", quota: "", pool: SHARED_ROOT, address: "" },
-    fields: () => [REMOTE_NAME, QUOTA, { ...POOL, options }, { ...OWN_ADDRESS, key: "address" }],
-    plan({ name, quota, pool, address }) {
-      const body = { quota: sizeIn({ quota }, "quota"), pool, address: address || undefined };
+    initial: { name: "", quota: "", pool: SHARED_ROOT, trashdays: "", address: "" },
+    fields: () => [REMOTE_NAME, QUOTA, { ...POOL, options }, TRASH, { ...OWN_ADDRESS, key: "address" }],
+    plan({ name, quota, pool, address, ...typed }) {
+      const trashdays = countIn(typed, "trashdays");
+      const body = { quota: sizeIn({ quota }, "quota"), pool, trashdays, address: address || undefined };
       return {
         call: call("POST /remotes/{name}/invitation", { name, body }),
-        words: ["remote", "invite", name, ...flags({ quota, pool, address })],
+        words: ["remote", "invite", name, ...flags({ quota, pool, trash: daysFlag(trashdays), address })],
         effects: ["You get a command for the other cluster, which works once and for an hour.", TRUST],
         done: "",
       };
@@ -152,7 +162,7 @@ async function add(): Promise<void> {
   showForm({
     title: "Accept an invitation",
     action: "Add remote",
-    initial: { token: "", name: "", quota: "", pool: SHARED_ROOT, ownaddress: "" },
+    initial: { token: "", name: "", quota: "", pool: SHARED_ROOT, trashdays: "", ownaddress: "" },
     fields: () => [
       {
         key: "token",
@@ -164,9 +174,10 @@ async function add(): Promise<void> {
       REMOTE_NAME,
       QUOTA,
       { ...POOL, options },
+      TRASH,
       { ...OWN_ADDRESS, key: "ownaddress" },
     ],
-    plan({ token: pasted, name, quota, pool, ownaddress }) {
+    plan({ token: pasted, name, quota, pool, ownaddress, trashdays }) {
       const [, token, address] = /(vxr_\S+)\s+(\S+)/.exec(pasted) ?? [];
       if (!token || !address) throw invalid("token", "It must have a token and an address");
       const body = {
@@ -174,6 +185,7 @@ async function add(): Promise<void> {
         address,
         quota: sizeIn({ quota }, "quota"),
         pool,
+        trashdays: countIn({ trashdays }, "trashdays"),
         ownaddress: ownaddress || undefined,
       };
       return {
@@ -184,7 +196,7 @@ async function add(): Promise<void> {
           name,
           "TOKEN",
           address,
-          ...flags({ quota, pool, "own-address": ownaddress }),
+          ...flags({ quota, pool, trash: daysFlag(body.trashdays), "own-address": ownaddress }),
         ],
         effects: [TRUST],
         done: `Remote ${name} was added.`,
@@ -205,6 +217,7 @@ async function edit({ name }: Remote): Promise<void> {
       quota: sizeFlag(old.quota || undefined),
       bandwidth: old.bitrate ? formatBitrate(old.bitrate) : "",
       pool: old.pool,
+      trashdays: String(old.trashDays ?? ""),
       address: old.address,
       host: old.host,
     },
@@ -219,19 +232,38 @@ async function edit({ name }: Remote): Promise<void> {
         placeholder: "Unlimited",
         hint: "For all VMs that are sent to it, such as 20Mbit",
       },
+      TRASH,
     ],
-    plan({ quota, bandwidth: typed, pool, address, host }) {
+    plan({ quota, bandwidth: typed, pool, address, host, trashdays: days }) {
+      const trashdays = countIn({ trashdays: days }, "trashdays", old.trashDays && 0);
       const bandwidth = typed || (old.bitrate ? "0" : undefined);
       const bitrate = parsed({ bandwidth: bandwidth ?? "0" }, "bandwidth", parseBitrate);
       const body = { quota: sizeIn({ quota }, "quota", 0), pool, address: address || undefined, host };
       return {
-        call: call("PUT /remotes/{name}", { name, body: { ...body, ...bandwidth && { bitrate } } }, etag),
-        words: ["remote", "update", name, ...flags({ ...body, bandwidth, quota: quota || "0" })],
-        effects: [host !== old.host && `${name} has to be told the address of that host.`],
+        call: call(
+          "PUT /remotes/{name}",
+          { name, body: { ...body, trashdays, ...bandwidth && { bitrate } } },
+          etag,
+        ),
+        words: [
+          "remote",
+          "update",
+          name,
+          ...flags({ ...body, bandwidth, quota: quota || "0", trash: daysFlag(trashdays) }),
+        ],
+        effects: [
+          host !== old.host && `${name} has to be told the address of that host.`,
+          trashdays !== undefined && trashdays < (old.trashDays ?? 0) &&
+          "What is older in its trash is deleted permanently.",
+        ],
         done: `Remote ${name} was saved.`,
       };
     },
   });
+}
+
+function daysFlag(days: number | undefined): string | undefined {
+  return days === undefined ? undefined : `${days}d`;
 }
 
 function hostName(uuid: string): string {

@@ -276,8 +276,8 @@ export function remove({ uuid, name, role }: Replica): void {
 }
 
 function pointOptions({ points }: Replica): readonly (readonly [string, string])[] {
-  const earlier = points.slice(0, -1).reverse().map(({ id, taken, suspect }) =>
-    [id, dateText(taken, "medium") + (suspect ? " (suspect)" : "")] as const
+  const earlier = points.slice(0, -1).reverse().map(({ id, taken, suspect, held }) =>
+    [id, dateText(taken, "medium") + (suspect ? " (suspect)" : "") + (held ? " (held)" : "")] as const
   );
   return [["", "The latest"], ...earlier];
 }

@@ -11,6 +11,7 @@ import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { receives } from "../../model/roles.ts";
 import { CONFIRMATION_MS } from "../../model/settings.ts";
+import { TRASH_CAPABILITY } from "../../model/trash.ts";
 import { msg, withFields } from "../../../../model/message.ts";
 import type * as api from "../../schema/api.ts";
 import type { Remote } from "../../schema/objects.ts";
@@ -28,7 +29,10 @@ const INVITATION_MS = 3_600_000;
 /** How long the list waits for each remote. */
 const GLANCE_MS = 4_000;
 
-type Settings = Pick<z.DataOf<typeof api.RemoteUpdateOptions>, "quota" | "bitrate" | "pool" | "host">;
+type Settings = Pick<
+  z.DataOf<typeof api.RemoteUpdateOptions>,
+  "quota" | "bitrate" | "trashdays" | "pool" | "host"
+>;
 
 /** Pairs this cluster with others, and changes and ends those pairings. */
 export class RemoteAdministration {
@@ -45,9 +49,9 @@ export class RemoteAdministration {
     const records = [...(await replications.all()).values()];
     const items = await Promise.all(Array.from((await remotes.all()).values(), async (remote) => {
       const { name, id, host, pool, quota, peer, downUntil = 0, selections = [] } = remote;
-      const error = peer
-        ? await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS }).then(() => undefined, errorDetail)
-        : undefined;
+      const answer = peer && await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS })
+        .then((greeting) => ({ greeting, error: undefined }), (error) => ({ greeting: undefined, error: errorDetail(error) }));
+      const error = answer?.error;
       const own = records.filter((record) => record.remote === id);
       const receiving = own.filter(({ role }) => receives(role)).length;
       const hosts = (peer?.hosts ?? []).map(({ uuid, name }) => ({
@@ -63,6 +67,8 @@ export class RemoteAdministration {
         pool,
         quota,
         bitrate: remote.bitrate ?? 0,
+        trashdays: remote.trashDays ?? 0,
+        peertrashdays: answer?.greeting && (answer.greeting.trashDays ?? 0),
         sending: own.length - receiving,
         receiving,
         hosts,
@@ -225,7 +231,7 @@ export class RemoteAdministration {
     name: string,
     id: string,
     old: Remote | undefined,
-    { quota, bitrate, pool, host }: Settings,
+    { quota, bitrate, trashdays, pool, host }: Settings,
   ): Remote {
     const { hostUuid, inventory, cluster } = this.#site;
     if (!LABEL.test(name)) throw new VirtxError("invalid", `The name of a remote ${LABEL_RULE}`);
@@ -235,17 +241,8 @@ export class RemoteAdministration {
     if (host !== undefined && cluster.member(host)?.peer.capabilities.has("replication") === false) {
       throw new VirtxError("conflict", "The version of that host does not support replication");
     }
-    const ignoresLimit = ({ uuid }: { readonly uuid: string }): boolean => {
-      const capabilities = cluster.member(uuid)?.peer.capabilities;
-      return capabilities?.has("replication") === true && !capabilities.has("remote_bandwidth");
-    };
-    const older = bitrate ? [...inventory.hosts()].filter(ignoresLimit).map(({ def }) => def.name) : [];
-    if (older.length > 0) {
-      throw new VirtxError(
-        "conflict",
-        `Upgrade ${listed(older)} first: older hosts ignore a remote's bandwidth`,
-      );
-    }
+    if (bitrate) this.#requireUpgradedHosts("remote_bandwidth", "bandwidth");
+    if (trashdays) this.#requireUpgradedHosts(TRASH_CAPABILITY, "trash");
     const remote = {
       ...old,
       name,
@@ -253,12 +250,26 @@ export class RemoteAdministration {
       host: host ?? old?.host ?? hostUuid,
       quota: quota ?? old?.quota ?? 0,
       bitrate: (bitrate ?? old?.bitrate) || undefined,
+      trashDays: (trashdays ?? old?.trashDays) || undefined,
       pool: pool ?? old?.pool ?? SHARED_ROOT,
     };
     if (pool !== undefined && remote.host === hostUuid && !filePools(this.#site).includes(pool)) {
       throw new VirtxError("no_such_pool", `There is no file pool at ${pool}`);
     }
     return remote;
+  }
+
+  #requireUpgradedHosts(capability: string, setting: string): void {
+    const { inventory, cluster } = this.#site;
+    const older = [...inventory.hosts()].filter(({ uuid }) => {
+      const capabilities = cluster.member(uuid)?.peer.capabilities;
+      return capabilities?.has("replication") === true && !capabilities.has(capability);
+    }).map(({ def }) => def.name);
+    if (older.length === 0) return;
+    throw new VirtxError(
+      "conflict",
+      `Upgrade ${listed(older)} first: older hosts ignore a remote's ${setting}`,
+    );
   }
 
   /** @throws VirtxError pool_locks_failed: the pool that is chosen for replicas takes no new disks */

@@ -137,10 +137,12 @@ export class Remotes implements Disposable {
   }
 
   /** Exchanges greetings, which is how each cluster follows a rotation of the other's CA. */
-  async greet(remote: Remote, options: CallOptions = { timeoutMs: QUESTION_MS }): Promise<void> {
+  async greet(remote: Remote, options: CallOptions = { timeoutMs: QUESTION_MS }): Promise<Greeting> {
     const link = await this.link(remote.id);
-    await this.learn(remote, await link.call("/hello", this.greeting, Hello, options));
+    const answer = await link.call("/hello", this.greeting, Hello, options);
+    await this.learn(remote, answer);
     await this.#endConfirmation(remote);
+    return answer;
   }
 
   async learn({ name, id, peer }: Remote, { authorities, hosts }: Greeting): Promise<void> {

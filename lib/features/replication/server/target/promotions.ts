@@ -78,6 +78,9 @@ export class Promotions {
     };
     const { silence, notes: [...notes] } = await this.#fetchRest(known, request, control, mode).catch(refuse);
     if (sourceFacts(known)?.state === "deleted") notes.push("it had been deleted at its source");
+    if (known.discardedAt !== undefined) {
+      notes.push("its source has ended the replication, and no longer asks before it starts the VM");
+    }
     let starts = request.start ?? true;
     const warnings = await replicas.exclusively(vm, `promote replica "${name}"`, async () => {
       const record = await this.#replica(vm);
@@ -201,6 +204,14 @@ export class Promotions {
     id: string | undefined,
     latestXml?: string,
   ): Promise<{ point: Point; plan: PromotionPlan }> {
+    // A promotion deletes all other points, so only this cluster may decide on one.
+    if ((await this.#remotes.withId(record.remote))?.trashDays) {
+      throw new VirtxError(
+        "conflict",
+        msg`it keeps earlier points in a trash, which a switchover would delete; stop the VM, and run
+          [remote virtx replica promote] there`,
+      );
+    }
     const planned = await this.#plan(record, id, { isSwitchover: true, latestXml });
     const { def } = parseDomainXml(await this.#replicas.store(record.vm).definition(planned.point));
     if (!def.mappings?.length && !def.cloud_init_secret) return planned;
@@ -302,6 +313,7 @@ export class Promotions {
     await replaceRecord(this.#site, record, {
       role: "source",
       reported: undefined,
+      discardedAt: undefined,
       losses: undefined,
       name,
       generation: record.generation + 1,

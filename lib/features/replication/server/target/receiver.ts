@@ -2,7 +2,7 @@
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import { domainIds } from "../../../../domain_xml/copies/fresh_ids.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
-import { errorMessage, orRefusal, VirtxError } from "../../../../model/error.ts";
+import { errorMessage, ignoring, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { BODY_MAX_BYTES } from "../../../../model/limits.ts";
 import { formatSize } from "../../../../model/sizes.ts";
 import { inBackground } from "../../../../std/background.ts";
@@ -12,6 +12,7 @@ import { requireVariables } from "../../../../storage/firmware_variables.ts";
 import type { StatePart } from "../../../../storage/state_files.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { hasOwnLayer, type Point, withPoint } from "../../model/points.ts";
+import { DISCARD_REPORT_MS, keptUntil, type Trash } from "../../model/trash.ts";
 import { joined, type MessageLike, msg } from "../../../../model/message.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import type { Begin, Begun, Commit, Committed } from "../../schema/protocol.ts";
@@ -29,6 +30,9 @@ const SESSION_IDLE_MS = 3_600_000;
 const NEW_REPLICA_BYTES = 1 << 20;
 /** How long the verdict on an unchanged definition holds. */
 const VERDICT_MS = 600_000;
+
+/** How many names of deleted replicas a remote's record keeps. */
+const DISCARD_NAMES = 5;
 
 const PART_NAMES = {
   xml: "the definition",
@@ -71,9 +75,9 @@ export class Receiver {
       await replicas.endSession(vm);
       const store = replicas.store(vm);
       if (!replicas.drilled.has(vm)) {
-        await store.mergeSurplus(request.keep ?? record.settings.keep).catch((error) =>
-          logFailure(this.#site.log, "warn", "cannot merge the layers of a replica yet", error, { vm })
-        );
+        await store.mergeSurplus(request.keep ?? record.settings.keep, await this.#trashOf(remote)).catch((
+          error,
+        ) => logFailure(this.#site.log, "warn", "cannot merge the layers of a replica yet", error, { vm }));
       }
       const disks = inFormerPools(this.#site, request.disks, await departureOf(this.#site, record));
       const session = await Session.open(this.#site, store, disks, remote.pool);
@@ -179,7 +183,12 @@ export class Receiver {
       // A definition that cannot be read must not displace the points that can.
       requireDefinition(record.vm, new TextEncoder().encode(await store.definition(arrived)));
       await fault?.("replica.flushed");
-      const history = withPoint(session.manifest, arrived, keep ?? record.settings.keep);
+      const history = withPoint(
+        session.manifest,
+        arrived,
+        keep ?? record.settings.keep,
+        await this.#trashOf(remote),
+      );
       const manifest = await store.write({
         ...session.manifest,
         verified: verification?.ageMs === undefined ? undefined : Math.max(1, clock() - verification.ageMs),
@@ -200,13 +209,35 @@ export class Receiver {
     });
   }
 
-  /** Deletes a replica at the request of its source. */
+  /** Deletes a replica at the request of its source, or keeps it for the days of the trash. */
   async discard(remote: Remote, vm: string, generation: number): Promise<void> {
     await this.#replicas.exclusively(vm, "delete a replica", async () => {
       const record = await this.#site.replications.of(vm);
       if (record?.remote !== remote.id) return;
       requireCurrent(record, generation);
+      const { days, now } = await this.#trashOf(remote);
+      // A manifest that cannot be read is no proof that there is nothing to lose.
+      const manifest = await this.#replicas.store(vm).read().catch(ignoring("conflict"));
+      const hasData = manifest?.points.length !== 0;
+      if (hasData && days > 0) {
+        await this.#replicas.endSession(vm);
+        return void await replaceRecord(this.#site, record, { discardedAt: record.discardedAt ?? now });
+      }
       await this.delete(record);
+      if (hasData) await this.#recordDiscard(remote, record.name);
+    });
+  }
+
+  /** Deletes a discarded replica if its time is over, by what the storage has now. */
+  async expire(vm: string): Promise<void> {
+    const { replications, remotes, clock, log } = this.#site;
+    await this.#replicas.exclusively(vm, "delete a replica", async () => {
+      const record = await replications.of(vm);
+      if (record?.role !== "replica" || record.discardedAt === undefined) return;
+      const remote = (await remotes.all()).values().find(({ id }) => id === record.remote);
+      if (clock() < keptUntil(record.discardedAt, remote)) return;
+      await this.delete(record);
+      log.info("a discarded replica has expired", { vm, name: record.name });
     });
   }
 
@@ -227,6 +258,21 @@ export class Receiver {
     }
   }
 
+  /** Read afresh, since requests of a session are authenticated from the cache. */
+  async #trashOf({ name, trashDays }: Remote): Promise<Trash> {
+    const { remotes, clock } = this.#site;
+    return { days: (await remotes.of(name) ?? { trashDays }).trashDays ?? 0, now: clock() };
+  }
+
+  async #recordDiscard({ name: remote }: Remote, name: string): Promise<void> {
+    const at = this.#site.clock();
+    await this.#site.remotes.change(remote, (now) => {
+      const earlier = now?.discards && at - now.discards.at < DISCARD_REPORT_MS ? now.discards : undefined;
+      const names = [...earlier?.names ?? [], name].slice(0, DISCARD_NAMES);
+      return now && { ...now, discards: { count: (earlier?.count ?? 0) + 1, names, at } };
+    });
+  }
+
   async #admit(
     remote: Remote,
     vm: string,
@@ -238,7 +284,9 @@ export class Receiver {
         throw new VirtxError("conflict", `it has another VM or replica with the UUID ${vm}`);
       }
       if (old) requireCurrent(old, generation);
-      return { vm, remote: remote.id, role: "replica", isArmed: false, ...old, name, generation, settings };
+      // A discarded replica is taken up again, with its held points.
+      const { discardedAt: _discardedAt, ...known }: Partial<Replication> = old ?? {};
+      return { vm, remote: remote.id, role: "replica", isArmed: false, ...known, name, generation, settings };
     };
     const old = await replications.of(vm);
     const record = admitted(old);

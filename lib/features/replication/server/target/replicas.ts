@@ -4,6 +4,7 @@ import { startRuleOf } from "../../../../model/definition/start_order.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import type { Point } from "../../model/points.ts";
+import { heldUntil } from "../../model/trash.ts";
 import type { Progress } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
@@ -74,13 +75,15 @@ export class Replicas {
         unlessDefect(this.#site.log, "cannot update a reservation", { vm }),
       );
     }
+    const { trashDays = 0 } = this.#site.remotes.cached.values().find(({ id }) => id === remote) ?? {};
     const summary = {
       remote,
       size: await store.size(manifest),
-      points: manifest.points.map(({ id, taken, isSuspect }) => ({
+      points: manifest.points.map(({ id, taken, isSuspect, heldAt }) => ({
         id,
         taken,
         ...isSuspect && { suspect: true },
+        ...heldUntil({ heldAt }, trashDays) > 0 && { held: true },
       })),
       verified: manifest.verified ?? 0,
       ...startFieldsOf(xml ? parseSummary(xml).custom : []),

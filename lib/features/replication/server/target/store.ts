@@ -14,6 +14,7 @@ import { PRIVATE_FILE } from "../../../../storage/work_directories.ts";
 import { Uuid } from "../../../../wire/fields.ts";
 import * as z from "../../../../wire/zod.ts";
 import { disksOf, nextMerge, type Point, type ReplicaDisk, withoutLayer } from "../../model/points.ts";
+import { keptPoints, type Trash } from "../../model/trash.ts";
 import { msg } from "../../../../model/message.ts";
 import { FilePool } from "../../schema/objects.ts";
 import { DiskSchema, StateDigestsSchema } from "../../schema/protocol.ts";
@@ -43,6 +44,7 @@ const ManifestSchema = z.object({
       disks: z.array(StoredDisk),
       state: StateDigestsSchema,
       isSuspect: z.boolean().optional(),
+      heldAt: z.int().optional(),
     }),
   ),
   incoming: z.array(StoredDisk).optional(),
@@ -262,10 +264,10 @@ export class ReplicaStore {
     return current;
   }
 
-  /** Drops all but `keep` earlier points before a cycle that may need their space. No layer may be open. */
-  async mergeSurplus(keep: number): Promise<void> {
+  /** Drops the points that are not kept, before a cycle that may need their space. No layer may be open. */
+  async mergeSurplus(keep: number, trash: Trash): Promise<void> {
     const before = await this.read();
-    const points = before.points.slice(-1 - keep);
+    const points = keptPoints(before.points, keep, trash);
     if (points.length === before.points.length && nextMerge(before) === undefined) return;
     await this.compact(await this.write({ ...before, points }));
   }
