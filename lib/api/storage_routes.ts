@@ -32,7 +32,7 @@ export interface StorageServices {
   readonly luns?: LunUseCases;
   readonly volumePools?: VolumePoolUseCases;
   readonly networkPools?: NetworkPoolUseCases;
-  readonly poolChecks?: Pick<PoolChecking, "probe" | "failedChecks">;
+  readonly poolChecks?: Pick<PoolChecking, "probe" | "failedChecks" | "isBackupsOnly">;
   readonly poolFiles?: PoolFileUseCases;
   readonly iscsiSessions?: IscsiSessionUseCases;
   readonly leases?: LeaseUseCases;
@@ -64,7 +64,9 @@ export function addStorageRoutes(api: RouteContext, o: StorageServices): void {
     if (o.networkPools) {
       addNetworkPoolOperations(endpoints, { ...lookup, networkPools: o.networkPools, signer, catchUp });
     }
-    if (o.poolChecks) addPoolCheckOperations(endpoints, { ...lookup, ...o.poolChecks, signer, catchUp });
+    if (o.poolChecks) {
+      addPoolCheckOperations(endpoints, { ...lookup, ...o.poolChecks, signer, catchUp, peerOf: api.peerOf });
+    }
   }
   if (o.poolFiles) addPoolFileOperations(endpoints, { poolFiles: o.poolFiles, inventory, hostUuid });
   if (o.iscsiSessions) addIscsiSessionOperations(endpoints, o.iscsiSessions);

@@ -104,7 +104,11 @@ export async function serveApi(
     luns: vms.luns,
     volumePools: vms.volumePools,
     networkPools: vms.networkPools,
-    poolChecks: { probe: lazyPoolProbe(held, context, parts), failedChecks: storage.pools.failedChecks },
+    poolChecks: {
+      probe: lazyPoolProbe(held, context, parts),
+      failedChecks: storage.pools.failedChecks,
+      isBackupsOnly: (path) => storage.pools.isBackupsOnly(path),
+    },
     poolFiles: lazyPoolFiles(held, context, parts),
     iscsiSessions: new IscsiSessions({
       initiator: new OpenIscsi(parts.libc),

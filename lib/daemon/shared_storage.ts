@@ -20,6 +20,7 @@ import { STACKS } from "../registry/stacks.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
 import { StorageMount } from "../storage/mount.ts";
+import { encryptionOf } from "../storage/pool_encryption.ts";
 import { PoolWatch } from "../storage/pool_watch.ts";
 import { Storage } from "../storage/host/storage.ts";
 import { type RememberedStorage, StorageMemory } from "../storage/storage_memory.ts";
@@ -160,6 +161,7 @@ export async function openStorage(
       libc,
       tree,
       pools,
+      encryptionOf: (mounted) => encryptionOf(libc, mounted),
       fault: () => mount.fault,
       leaseTimeoutS: () => leases.member?.timing.ioTimeoutS,
       clock,

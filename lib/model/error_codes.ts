@@ -57,6 +57,7 @@ export const SPECIFIC_CODES = {
   unreadable_definition: { kind: "conflict", meaning: "The VM's definition cannot be read" },
   deletion_protected: { kind: "conflict", meaning: "The VM's deletion protection forbids this" },
   disk_in_use: { kind: "conflict", meaning: "A disk belongs to another VM" },
+  pool_backups_only: { kind: "conflict", meaning: "The pool is only for backups, and takes no disks" },
   pool_locks_failed: {
     kind: "conflict",
     meaning: "A check has shown that the pool's file locks miss a host, so it takes no new disks",

@@ -19,6 +19,7 @@ export async function checkAndRemember(
   path: string,
   hosts: CheckedHosts,
   records: Pick<FailedChecks, "read" | "replace">,
+  isBackupsOnly: boolean = false,
 ): Promise<readonly HostVerdict[]> {
   const errors: string[] = [];
   const attempt = async <T>(task: Promise<T>): Promise<T | undefined> => {
@@ -31,7 +32,7 @@ export async function checkAndRemember(
     }
   };
   const before = await attempt(records.read(path)) ?? [];
-  const outcome = await checkPool(path, hosts);
+  const outcome = await checkPool(path, hosts, isBackupsOnly);
   const fileSystems = await fileSystemsOf(path, outcome, hosts);
   const old = before.filter((record) =>
     path === SHARED_ROOT || fileSystems.some((one) => isAbout(record, one))

@@ -41,11 +41,20 @@ interface Witness extends Pick<PoolFindings, "seen" | "tried"> {
   readonly token: string;
 }
 
-/** Checks a pool on all hosts, see PoolProbe. */
-export async function checkPool(path: string, hosts: CheckedHosts): Promise<CheckOutcome> {
+/** Checks a pool on all hosts, see PoolProbe. Backups do not rely on file locks. */
+export async function checkPool(
+  path: string,
+  hosts: CheckedHosts,
+  isBackupsOnly: boolean = false,
+): Promise<CheckOutcome> {
   const check = crypto.randomUUID();
   const all = [...hosts.names.keys()];
-  const written = await hosts.ask(all, { step: "write", path, check });
+  const written = await hosts.ask(all, {
+    step: "write",
+    path,
+    check,
+    ...isBackupsOnly && { backups_only: true },
+  });
   const answering = all.filter((host) => findingsOf(written, host) !== undefined);
   const writers = all.filter((host) => findingsOf(written, host)?.token !== undefined);
   let compared: StepAnswers;
@@ -55,7 +64,7 @@ export async function checkPool(path: string, hosts: CheckedHosts): Promise<Chec
   } finally {
     ended = await hosts.ask(answering, { step: "end", path, check });
   }
-  return outcomeOf(path, hosts.names, { written, compared, ended });
+  return outcomeOf(path, hosts.names, { written, compared, ended }, isBackupsOnly);
 }
 
 function findingsOf(answers: StepAnswers, host: string): PoolFindings | undefined {
@@ -67,6 +76,7 @@ function outcomeOf(
   path: string,
   names: CheckedHosts["names"],
   { written, compared, ended }: Readonly<Record<"written" | "compared" | "ended", StepAnswers>>,
+  isBackupsOnly: boolean,
 ): CheckOutcome {
   const byName = [...names].sort(([, a], [, b]) => a < b ? -1 : 1);
   const witnesses = byName.flatMap(([host, name]): Witness[] => {
@@ -75,7 +85,8 @@ function outcomeOf(
       ? []
       : [{ ...second, host, name, token }];
   });
-  const [apart, unlocked] = [otherStorage(path, witnesses), unseenLocks(path, witnesses)];
+  const apart = otherStorage(path, witnesses);
+  const unlocked = unseenLocks(path, isBackupsOnly ? [] : witnesses);
   const clients = Map.groupBy(byName, ([host]) => findingsOf(written, host)?.client);
   // A host that was killed during the check has dropped its lock, so missing that lock proves nothing.
   const hasKeptLock = (host: string): boolean => {

@@ -30,7 +30,7 @@ export interface PoolProbeOptions {
   /** The shared storage, /vms. */
   readonly tree: Tree;
   readonly watch: Pick<PoolWatch, "lookAt" | "forget" | "reloadFailures">;
-  readonly pools: Pick<Pools, "add" | "forget" | "identity">;
+  readonly pools: Pick<Pools, "add" | "forget" | "identity" | "setBackupsOnly">;
   /** Fault points: `pool.step.` and the name of each step, after it. */
   readonly fault?: FaultHook | undefined;
   /** Replace {@link STEP_MS} and {@link HOLD_MS}, for tests. */
@@ -86,10 +86,12 @@ export class PoolProbe implements Disposable {
     }
   }
 
-  async #carryOut({ step, path, check }: PoolStep): Promise<Partial<PoolFindings>> {
+  async #carryOut(
+    { step, path, check, backups_only: isBackupsOnly }: PoolStep,
+  ): Promise<Partial<PoolFindings>> {
     switch (step) {
       case "write":
-        return await this.#write(path, check);
+        return await this.#write(path, check, !isBackupsOnly);
       case "compare":
         return await this.#compare(path, check);
       case "end": {
@@ -105,6 +107,7 @@ export class PoolProbe implements Disposable {
       case "add":
         await this.#requireMounted(path, true);
         await this.#o.pools.add(path);
+        if (isBackupsOnly !== undefined) await this.#o.pools.setBackupsOnly(path, isBackupsOnly);
         return {};
       case "forget":
         await this.#requireMounted(path, false);
@@ -114,7 +117,7 @@ export class PoolProbe implements Disposable {
     }
   }
 
-  async #write(path: string, check: string): Promise<Partial<PoolFindings>> {
+  async #write(path: string, check: string, needsLock: boolean): Promise<Partial<PoolFindings>> {
     const pool = await this.#o.watch.lookAt(path);
     if (pool === undefined || pool.fault?.health === "not_mounted") {
       return { problems: [`no file system is mounted at ${path}`], conclusive: true };
@@ -123,14 +126,14 @@ export class PoolProbe implements Disposable {
     const mounted = { filesystem: await this.#o.pools.identity(path), shared: pool.kind !== "local" };
     if (pool.fault !== undefined) return { ...mounted, problems: [pool.fault.reason], conclusive: true };
     try {
-      return { ...mounted, ...await this.#begin(pool, check) };
+      return { ...mounted, ...await this.#begin(pool, check, needsLock) };
     } catch (error) {
       if (isDefect(error)) throw error;
       return { ...mounted, problems: [problemText(path, error)], conclusive: !isAway(error) };
     }
   }
 
-  async #begin(pool: PoolView, check: string): Promise<Partial<PoolFindings>> {
+  async #begin(pool: PoolView, check: string, needsLock: boolean): Promise<Partial<PoolFindings>> {
     const { tree } = this.#o;
     const { path } = pool;
     if (this.#open.has(check) || this.#open.size >= OPEN_MAX) {
@@ -150,7 +153,7 @@ export class PoolProbe implements Disposable {
     const latency = await written;
     const { flaws, warnings = [], client } = pool;
     const unlockable = `files in ${path} cannot be locked, so nothing keeps two hosts from using one disk`;
-    const problems = [...flaws, ...file.lock === undefined ? [unlockable] : []];
+    const problems = [...flaws, ...needsLock && file.lock === undefined ? [unlockable] : []];
     return {
       token,
       latency,

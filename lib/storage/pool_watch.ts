@@ -10,6 +10,7 @@ import {
   isFull,
   POOL_LOOK_MS,
   POOL_SILENT_MS,
+  type PoolEncryption,
   type PoolFault,
   type PoolFigures,
   type PoolView,
@@ -41,6 +42,8 @@ import { lacksInodes } from "../posix/structs.ts";
 /** A pool counts as slow once each answer has taken this long, for eight times as long. */
 const SLOW_MS = 1_000;
 const SLOW_TIMES = 8;
+/** A volume can move to other devices while it is mounted. */
+const ENCRYPTION_MS = 600_000;
 const MIB = 1 << 20;
 
 /** Dependencies of {@link PoolWatch}. */
@@ -48,7 +51,8 @@ export interface PoolWatchOptions {
   readonly libc: Pick<Libc, "readKernelFile" | "findKernelFile">;
   /** The shared storage, /vms. */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded" | "failures">;
+  readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded" | "failures" | "isBackupsOnly">;
+  readonly encryptionOf?: (mount: Mount) => Promise<PoolEncryption>;
   /** Why the storage at /vms itself cannot be used. */
   readonly fault: () => PoolFault | undefined;
   /** sanlock's io_timeout, if this host uses leases. */
@@ -74,7 +78,10 @@ interface Pool {
   fault: PoolFault | undefined;
   /** What checks have proved against it, as last read. */
   failures: readonly HostFailure[];
-  /** Reads them. That is apart from the measurement, so that a slow /vms does not count against the pool. */
+  isBackupsOnly?: boolean;
+  /** With the ID of the mount that it was found for, and when (performance.now). */
+  encryption?: { readonly kind: PoolEncryption; readonly mount: string; readonly at: number };
+  /** Reads these. That is apart from the measurement, so that a slow /vms does not count against the pool. */
   readonly reloads: SingleFlight<void>;
   /** Measures it. */
   readonly looks: SingleFlight<void>;
@@ -134,6 +141,9 @@ export class PoolWatch implements Disposable {
         warnings: fault ? [] : [...this.#strainOf(path, pool), ...leaseWarnings(path, lease)],
         client: pool.isMounted && mount?.type === "nfs4" ? nfsClientName(this.#o.libc) : undefined,
         ...pool.isMounted && pool.failures.length > 0 && { failures: pool.failures },
+        ...pool.isBackupsOnly && { isBackupsOnly: true },
+        ...pool.isMounted && pool.encryption && pool.encryption.mount === mount?.id &&
+          { encryption: pool.encryption.kind },
       };
     });
   }
@@ -211,9 +221,21 @@ export class PoolWatch implements Disposable {
   #add(path: string, mount: Mount | undefined): void {
     const pool: Pool = newPool(mount, {
       looks: new SingleFlight(() => this.#measureUntilSure(path, pool)),
-      reloads: new SingleFlight(() => this.#readFailures(path, pool)),
+      reloads: new SingleFlight(async () => {
+        await this.#findEncryption(pool);
+        await this.#readFailures(path, pool);
+      }),
     });
     this.#pools.set(path, pool);
+  }
+
+  async #findEncryption(pool: Pool): Promise<void> {
+    const { mount, encryption: known } = pool;
+    const { encryptionOf } = this.#o;
+    const at = performance.now();
+    if (!mount || !pool.isMounted || !encryptionOf) return;
+    if (known?.mount === mount.id && at - known.at < ENCRYPTION_MS) return;
+    pool.encryption = { kind: await encryptionOf(mount), mount: mount.id, at };
   }
 
   async #readFailures(path: string, pool: Pool): Promise<void> {
@@ -222,6 +244,7 @@ export class PoolWatch implements Disposable {
     if (this.#o.fault() !== undefined || tree.files.refusal() !== undefined) return;
     try {
       pool.failures = pool.isMounted ? await pools.failures(path) : [];
+      pool.isBackupsOnly = await pools.isBackupsOnly(path);
     } catch (error) {
       if (isDefect(error)) throw error;
       return; // what was last read stands, and the pool's health reports the cause

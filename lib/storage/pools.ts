@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { dirname } from "node:path/posix";
+import { basename, dirname } from "node:path/posix";
 import { VirtxError } from "../model/error.ts";
 import { imageKey } from "../model/storage/lease_key.ts";
 import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../model/paths.ts";
@@ -147,11 +147,28 @@ export class Pools {
     await this.#o.fault?.("pool.added");
   }
 
+  /** Makes a pool refuse disks, or take them again. */
+  async setBackupsOnly(path: string, isBackupsOnly: boolean): Promise<void> {
+    const { tree } = this.#o;
+    if (isBackupsOnly) return await this.#createRecord(backupsRecordOf(path));
+    await tree.files.unlink(tree.at(backupsRecordOf(path)));
+    await tree.files.syncDirectoryIfAny(tree.at(RECORDS));
+  }
+
+  async isBackupsOnly(pool: string): Promise<boolean> {
+    const { tree } = this.#o;
+    if (pool === SHARED_ROOT) return false;
+    // A listing, since NFS caches that a name was missing.
+    return (await tree.missing(RECORDS)).length === 0 &&
+      (await tree.files.names(tree.at(RECORDS))).includes(basename(backupsRecordOf(pool)));
+  }
+
   /** Removes the records of a mount point, which is an ordinary directory from then on. */
   async forget(path: string): Promise<void> {
     const { tree } = this.#o;
     await this.remember();
     await tree.files.unlink(tree.at(recordOf(path)));
+    await tree.files.unlink(tree.at(backupsRecordOf(path)));
     await this.#o.fault?.("pool.unrecorded");
     // This one is last because it keeps the pool in the lists, so that the request can be repeated.
     await tree.files.unlink(tree.at(idRecordOf(path)));
@@ -266,17 +283,27 @@ export class Pools {
     return worstPerHost(records.flatMap(({ failures }) => failures));
   }
 
-  /** Why QEMU's lock on a file below /vms/ds misses other hosts. Undefined unless a check has proved it. */
+  /** Why QEMU's lock on a file below /vms/ds misses other hosts. Undefined if no check has proved it. */
   async missedLocks(path: string): Promise<string | undefined> {
     const pool = this.#poolOf(path);
+    if (await this.isBackupsOnly(pool)) {
+      return `pool ${pool} is only for backups, and its locks are not checked`;
+    }
     return missedLocksText(pool, await this.failures(pool))?.toString();
   }
 
-  /** Makes sure that the pool of a path takes new disks. @throws VirtxError pool_locks_failed */
+  /**
+   * Makes sure that the pool of a path takes new disks.
+   * @throws VirtxError pool_backups_only, pool_locks_failed
+   */
   async requireSharedLocks(path: string): Promise<void> {
-    const reason = await this.missedLocks(path);
+    const pool = this.#poolOf(path);
+    if (await this.isBackupsOnly(pool)) {
+      throw new VirtxError("pool_backups_only", msg`pool ${pool} is only for backups; use another pool`);
+    }
+    const reason = missedLocksText(pool, await this.failures(pool))?.toString();
     if (reason === undefined) return;
-    const remedy = missedLocksRemedy(this.#poolOf(path));
+    const remedy = missedLocksRemedy(pool);
     throw new VirtxError("pool_locks_failed", msg`${reason}, so it takes no new disks; ${remedy}`);
   }
 
@@ -322,12 +349,16 @@ export class Pools {
     }
   }
 
+  #record(path: string): Promise<void> {
+    return this.#createRecord(recordOf(path));
+  }
+
   /** Several hosts may do that at the same time. */
-  async #record(path: string): Promise<void> {
+  async #createRecord(name: string): Promise<void> {
     const { tree } = this.#o;
     await tree.make(RECORDS, 0o750);
     try {
-      await tree.files.create(tree.at(recordOf(path)), 0o640);
+      await tree.files.create(tree.at(name), 0o640);
     } catch (error) {
       if (errnoCode(error) !== "EEXIST") throw error;
     }
@@ -349,6 +380,11 @@ function isEquallyFree(a: FileSystemFacts | undefined, b: FileSystemFacts | unde
 /** The record of a mount point, an empty file on the shared storage. */
 function recordOf(path: string): string {
   return `${RECORDS}/${imageKey(path)}`;
+}
+
+/** The record that a pool is only for backups, another empty file. */
+function backupsRecordOf(path: string): string {
+  return `${recordOf(path)}.backups`;
 }
 
 /** The record of the id that the file system at a mount point has to have. */

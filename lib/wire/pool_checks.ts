@@ -19,6 +19,10 @@ export const PoolAdditionSchema = z.strictObject({
       description: "Where all hosts have mounted it, below /vms/ds",
       example: "/vms/ds/fast",
     }),
+  backups_only: z.boolean().optional().openapi({
+    description:
+      "true: it takes no disks, and its locks are not checked. false: it takes disks again. By default it stays as it is",
+  }),
 }).openapi("PoolAddition");
 
 /** What one host asks of another. */
@@ -31,6 +35,9 @@ export const PoolStepSchema = z.object({
   }),
   path: z.string().refine((path) => path === SHARED_ROOT || isPoolPath(path), POOL_PATH_RULE),
   check: Uuid.openapi({ description: "The id of the check, the same in all its steps" }),
+  backups_only: z.boolean().optional().openapi({
+    description: "For write: whether it need not be locked. For add: as in StorageAdd",
+  }),
 }).openapi("PoolStep");
 export type PoolStep = z.output<typeof PoolStepSchema>;
 

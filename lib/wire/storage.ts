@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { POOL_HEALTH, POOL_KINDS } from "../model/storage/pool.ts";
+import { POOL_ENCRYPTIONS, POOL_HEALTH, POOL_KINDS } from "../model/storage/pool.ts";
 import { int32, int64, text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 
@@ -81,6 +81,12 @@ const PoolSchema = z.object({
     vm: Uuid.optional().openapi({ description: "Missing if no VM of the hosts that have answered has it" }),
   })).optional().openapi({ description: "Of an LVM or network pool, by name. Missing if unknown" }),
   failed_check: FailedCheckSchema.optional(),
+  backups_only: z.literal(true).optional().openapi({ description: "It takes no disks" }),
+  encryption: z.enum(POOL_ENCRYPTIONS).optional().openapi({
+    description:
+      "What encrypts a file pool on all hosts that have it mounted. none: nothing on at least one " +
+      "of them. unknown or missing: they cannot tell, as for NFS",
+  }),
   hosts: z.array(PoolOnHostSchema),
   vms: z.array(Uuid).openapi({ description: "The VMs with disks there" }),
 }).openapi("Pool", { description: "A file system with the disks of VMs" });

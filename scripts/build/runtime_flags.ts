@@ -20,7 +20,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/run/libvirt/libvirt-admin-sock",
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/guestfish,/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup," +
-  "/usr/sbin/iscsiadm,/usr/sbin/lvm," +
+  "/usr/sbin/iscsiadm,/usr/sbin/lvm,/usr/sbin/zfs," +
   "/usr/bin/virt-fw-vars,/usr/local/bin/virt-fw-vars," +
   "/usr/bin/gzip,/usr/bin/xz,/usr/bin/zstd,/usr/bin/bzip2,/usr/bin/lzop," +
   "/usr/sbin/sanlock,/usr/bin/qemu-io,/usr/bin/qemu-nbd,/usr/bin/ceph," +

@@ -91,6 +91,10 @@ const SHORTHANDS: readonly (readonly [RegExp, (schema: Json) => Json])[] = [
       monitors: { type: ["array", "string"], items: text("HOST[:PORT] of a Ceph monitor") },
       user: text("The Ceph user of an RBD pool"),
       key_file: text("A local file with that user's key or keyring. It is only read to add the pool"),
+      backups_only: {
+        type: "boolean",
+        description: "A file pool that takes no disks, and needs no shared locks",
+      },
     }),
   ],
   [/^replication(-selector)?\.(every|verify|bandwidth)$/, or("string")],

@@ -46,7 +46,7 @@ Deno.test("the manual's procedures work on two plain servers", async (t) => {
     // This kernel may lack dm-crypt, so a loop device takes the place of the unlocked disk.
     await one.must("truncate -s 16G /var/tmp/vault");
     const withoutLuks = (block: number): string[] =>
-      commandsOf("Encrypt", block).filter((line) => !line.startsWith("cryptsetup"))
+      commandsOf("Encrypt a pool", block).filter((line) => !line.startsWith("cryptsetup"))
         .map((line) => line.replace("/dev/mapper/", "/var/tmp/"));
     await follow(withoutLuks(0), run);
     await one.must("systemctl stop virtxd; umount /vms/ds/vault; systemctl start virtxd");

@@ -85,6 +85,7 @@ export const ALL_PARTS = {
   volumePools: {} as VolumePoolUseCases,
   networkPools: { paths: [] as readonly string[] } as NetworkPoolUseCases,
   poolChecks: {
+    isBackupsOnly: () => Promise.resolve(false),
     probe: () => Promise.reject(new Error("no pool is checked")),
     failedChecks: { read: () => Promise.resolve([]), replace: () => Promise.resolve() },
   },

@@ -22,14 +22,15 @@ export const POOL: ObjectApi = {
       }
       if (pool.kind === "lvm") return { name: volumeAt(pool.name).pool, lun: pool.source };
       return isOfFiles(pool) && isBelow(pool.name, IMAGES_ROOT)
-        ? { name: pool.name.slice(IMAGES_ROOT.length + 1) }
+        ? { name: pool.name.slice(IMAGES_ROOT.length + 1), ...pool.backups_only && { backups_only: true } }
         : [];
     }),
-  complete: async ({ lun, monitors, user, key_file }, { cluster }, now) =>
+  complete: async ({ lun, monitors, user, key_file, backups_only }, { cluster }, now) =>
     given({
       lun: lun && (await selectLun(cluster, String(lun))).source,
       monitors: monitors && String(monitors).split(/\s*,\s*/),
       user: user && String(user).replace(/^client\./, ""),
+      backups_only: backups_only || undefined,
       key_file: now ? undefined : key_file, // the cluster has the key by then
     }),
   async write(name, fields) {
@@ -42,6 +43,9 @@ export const POOL: ObjectApi = {
         message: isRemote ? "is needed to add the pool" : "is only for a pool with a name like rbd://vms",
       })),
     );
+    if (fields.backups_only && (isRemote || lun)) {
+      requireNone([{ field: "backups_only", message: "is only for file pools" }]);
+    }
     if (isRemote) {
       if (lun) requireNone([{ field: "lun", message: "is only for LVM pools" }]);
       const url = poolUrl({ path: name, servers: [String(monitors)], user: String(user) });
@@ -51,7 +55,9 @@ export const POOL: ObjectApi = {
       requireNone([{ field: "name", message: `must be like fast, for ${poolPath("fast")}` }]);
     }
     return lun === undefined
-      ? requestFor("POST /storage", { body: { path: poolPath(name) } })
+      ? requestFor("POST /storage", {
+        body: { path: poolPath(name), backups_only: fields.backups_only ? true : undefined },
+      })
       : requestFor("POST /storage/{uuid}/pool", { uuid: lunId(String(lun)), body: { name } });
   },
 };

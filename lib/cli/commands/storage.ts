@@ -116,6 +116,12 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       name: "file",
       value: "<file>",
       summary: "The key or keyring for a URL. Default: standard input, or a prompt",
+    }, {
+      name: "backups-only",
+      summary: "A file system that takes no disks, and so needs no shared locks, such as gocryptfs",
+    }, {
+      name: "no-backups-only",
+      summary: "Let such a pool take disks, if its locks pass the check",
     }],
     examples: [
       { command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" },

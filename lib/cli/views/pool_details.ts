@@ -5,7 +5,7 @@ import type { PoolListPausedItem, PoolVolume, PoolWarning } from "../../model/ap
 import { type DetailLine, type DetailSection, INDENT, renderDetails } from "../output/details.ts";
 import { age } from "../output/human.ts";
 import type { Printer } from "../output/printer.ts";
-import { healthText, healthWord, sizeText, wipeText } from "./pool_words.ts";
+import { encryptionText, healthText, healthWord, sizeText, wipeText } from "./pool_words.ts";
 import { guardText, hostsByName, poolStyle } from "./pool_list.ts";
 import { guardWord } from "./lease_list.ts";
 
@@ -44,6 +44,8 @@ export async function poolText(
         ...failedCheckLines(pool, now),
         ["Kind", pool.kind === pool.type ? pool.kind : `${pool.kind} (${pool.type})`],
         [isLun ? "World-wide name" : "Source", pool.source],
+        ...pool.backups_only ? [["Use", "only backups"] as const] : [],
+        ...isLun ? [] : [["Encryption", encryptionText(pool)] as const],
         ["Capacity", sizeText(pool.capacity)],
         ...isLun ? [] : [["Free", `${sizeText(pool.free)}, measured ${age(pool.ts, now)} ago`] as const],
         ...o.forecast === undefined ? [] : [["Forecast", o.forecast] as const],

@@ -60,6 +60,8 @@ export function poolListView(
       fence: pool.fence ?? false,
       wipe: pool.wipe?.state ?? null,
       failed_check: failedCheckRecord(pool),
+      backups_only: pool.backups_only ?? false,
+      encryption: pool.encryption ?? "unknown",
       hosts: hostsByName(pool, hostName).map(({ host, ts, ...look }) => ({
         name: hostName(host),
         uuid: host,

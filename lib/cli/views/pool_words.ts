@@ -57,3 +57,7 @@ export function healthWord(health: string): string {
 export function sizeText(mib: number | undefined): string {
   return mib === undefined ? "-" : amount(mib);
 }
+
+export function encryptionText({ encryption = "unknown" }: Pick<PoolItem, "encryption">): string {
+  return encryption === "none" ? "none on the hosts" : encryption === "zfs" ? "ZFS" : encryption;
+}

@@ -14,6 +14,10 @@ import { IMAGES_ROOT, isBelow, isOwn } from "../paths.ts";
 export const POOL_KINDS = ["nfs", "shared", "local", "lun", "lvm", "rbd"] as const;
 export type PoolKind = (typeof POOL_KINDS)[number];
 
+/** What encrypts a pool's file system. `none`: nothing on the host, though a disk or an array may. */
+export const POOL_ENCRYPTIONS = ["dm-crypt", "gocryptfs", "zfs", "none", "unknown"] as const;
+export type PoolEncryption = (typeof POOL_ENCRYPTIONS)[number];
+
 /** In which state a host finds a pool, the best one first. Only a LUN can be `not_allowed`. */
 export const POOL_HEALTH = [
   "ok",
@@ -109,6 +113,8 @@ export interface PoolView {
   readonly client?: string | undefined;
   /** What checks have proved against it. */
   readonly failures?: readonly HostFailure[];
+  readonly isBackupsOnly?: boolean;
+  readonly encryption?: PoolEncryption | undefined;
 }
 
 /** The rule of {@link isPoolPath}, for messages. */

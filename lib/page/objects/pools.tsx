@@ -139,7 +139,7 @@ function PoolForm(): JSX.Element {
       title="Add a pool"
       action="Add pool"
       skipsDryRun
-      initial={{ kind: "files", path: "", lun: "", name: "", url: "", key: "" }}
+      initial={{ kind: "files", path: "", lun: "", name: "", url: "", key: "", backups: false }}
       fields={({ kind }) => [
         {
           key: "kind",
@@ -156,6 +156,8 @@ function PoolForm(): JSX.Element {
           isRequired: true,
           hint: "Such as /vms/ds/fast. Mount it on every host first.",
         },
+        kind === "files" &&
+        { key: "backups", label: "Only for backups", hint: "It takes no disks, and needs no shared locks." },
         kind === "lvm" && {
           key: "lun",
           label: "LUN",
@@ -178,7 +180,7 @@ function PoolForm(): JSX.Element {
           hint: "From ceph auth get-key client.USER",
         },
       ]}
-      plan={({ kind, path, lun, name, url, key }) => ({
+      plan={({ kind, path, lun, name, url, key, backups }) => ({
         ...kind === "rbd"
           ? { call: call("POST /network-pools", { body: { url, key } }), words: ["storage", "add", url] }
           : kind === "lvm"
@@ -187,12 +189,16 @@ function PoolForm(): JSX.Element {
             words: ["storage", "add", lun, ...flags({ name })],
           }
           : {
-            call: call("POST /storage", { body: { path: mountPoint(path) } }),
-            words: ["storage", "add", path],
+            call: call("POST /storage", {
+              body: { path: mountPoint(path), backups_only: backups || undefined },
+            }),
+            words: ["storage", "add", path, ...flags({ "backups-only": backups })],
           },
         effects: [
           kind === "lvm" && "The LUN becomes an LVM volume group.",
-          "The hosts check the pool. Then new disks can be created in it.",
+          `The hosts check the pool. Then ${
+            kind === "files" && backups ? "backups" : "new disks"
+          } can be created in it.`,
         ],
         done: "The pool was added.",
       })}

@@ -17,7 +17,8 @@ export function usePoolChoices(host: string | undefined, use: "backup" | "copy" 
   // Forms fall back to /vms, so it stays in the list and says why it will be refused.
   const isRefused = ({ failed_check: failed }: Pool): boolean =>
     use !== "backup" && failed?.refuses_disks === true;
-  const offered = files.filter((pool) => !isRefused(pool) || pool.path === SHARED_ROOT);
+  const offered = files.filter((pool) => !isRefused(pool) || pool.path === SHARED_ROOT)
+    .filter((pool) => use === "backup" || !pool.backups_only);
   return [...offered, ...use === "backup" ? [] : [...network, ...lvm]].map((pool) => {
     const { path, free } = pool;
     if (isRefused(pool)) return [path, `${path} (check failed)`];

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { encryptionText } from "../../cli/views/pool_words.ts";
 import { useState } from "preact/hooks";
 import { forecastText } from "../../cli/views/forecast.ts";
 import { hostsToAsk, isPerHost } from "../../client/pool_files.ts";
@@ -65,6 +66,8 @@ function Details({ pool }: { readonly pool: PoolItem }): JSX.Element {
           facts={{
             "Health": <PoolHealth pool={pool} />,
             "Type": [POOL_KIND_WORDS[kind], measured.source || source].filter(Boolean).join(", "),
+            "Use": pool.backups_only && "Only backups",
+            "Encryption": kind !== "lun" && encryptionText(pool),
             "Space": <PoolSpace pool={measured} />,
             "Forecast": history && capitalised(forecastText(history.forecast, cluster.now)),
           }}

@@ -213,6 +213,10 @@ export class BackupCatalog {
     signal?: AbortSignal,
     probeMs: number = PROBE_MS,
   ): Promise<T> {
+    // Its mount point would take the data instead, and without the pool's encryption.
+    if (!this.pools.includes(pool)) {
+      throw new VirtxError("storage", msg`pool ${pool} is not mounted on this host`);
+    }
     const hung = new AbortController(), result = awaitedLater(task(alsoAbortedBy(signal, hung.signal)));
     for (let probes = 0; !await settlesWithin(probeMs, result);) {
       probes = (await this.probe([pool])).hung.length > 0 ? probes + 1 : 0;

@@ -328,14 +328,16 @@ export class DefinitionChecker {
     return obstacles;
   }
 
-  /** Those of the existing files that are in a pool whose locks miss a host. The driver refuses new ones. */
+  /** Those of the existing files that are in a pool which takes no disks. The driver refuses new ones. */
   async #unlocked(disks: readonly GainedDisk[]): Promise<readonly DefinitionObstacle[]> {
     const obstacles: DefinitionObstacle[] = [];
     for (const { field, path } of disks.filter(({ path }) => diskRef(path).inFilePool)) {
       try {
         await onStorage(msg`Cannot use disk "${path}"`, () => this.#o.storage.pools.requireSharedLocks(path));
       } catch (error) {
-        if (!(error instanceof VirtxError) || error.code !== "pool_locks_failed") throw error;
+        if (
+          !(error instanceof VirtxError) || !["pool_locks_failed", "pool_backups_only"].includes(error.code)
+        ) throw error;
         obstacles.push({ code: error.code, ...fieldIssue(field, error.detail) });
       }
     }

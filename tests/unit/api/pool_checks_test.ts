@@ -83,6 +83,7 @@ async function scene(...storages: readonly string[]) {
           poolChecks: {
             probe: (step) => host(at).probe.step(step),
             failedChecks: host(at).pools.failedChecks,
+            isBackupsOnly: (path) => host(at).pools.isBackupsOnly(path),
           },
         }),
     })),
@@ -272,6 +273,41 @@ const REFUSED = {
   code: "pool_locks_failed",
   message: /do not reach virt2.*virtx storage check \/vms\/ds\/fast$/,
 };
+
+Deno.test("a pool for backups needs no locks, and takes no disks until it passes with them", async () => {
+  await using s = await scene("one", "one");
+  const add = async (body: object, query = ""): Promise<number> =>
+    (await s.call("POST", `/storage${query}`, { path: FAST, ...body })).status;
+  const isListed = async (): Promise<boolean | undefined> => {
+    const { items }: PoolListJson = await (await s.call("GET", "/storage")).json();
+    return items.find(({ path }) => path === FAST)?.backups_only;
+  };
+  {
+    using _ = s.localLocks(1);
+    assert.equal(await add({}), 422);
+    s.host(1).vms = [numberedUuid(9)];
+    assert.equal(await add({ backups_only: true }), 422);
+    s.host(1).vms = [];
+    assert.ok(await add({ backups_only: true }, "?dry_run=true") < 300);
+    assert.equal(await s.host(0).pools.isBackupsOnly(FAST), false);
+    assert.equal(await add({ backups_only: true }), 200);
+    assert.deepEqual([await add({}), await s.verdicts()], [200, ["ok", "ok"]]);
+    assert.equal(await add({ backups_only: false }), 422);
+    assert.deepEqual([await isListed(), await s.failedCheck()], [true, undefined]);
+    for (const at of [0, 1]) {
+      await assert.rejects(s.host(at).pools.requireSharedLocks(DISK), { code: "pool_backups_only" });
+      assert.deepEqual(s.host(at).health.conditions, []);
+    }
+  }
+  assert.deepEqual([await add({ backups_only: false }), await isListed()], [200, undefined]);
+  await s.host(1).pools.requireSharedLocks(DISK);
+});
+
+Deno.test("a pool for backups must still be the same storage on all hosts", async () => {
+  await using s = await scene("one", "two");
+  assert.equal((await s.call("POST", "/storage", { path: FAST, backups_only: true })).status, 422);
+  assert.equal(await s.host(0).pools.isBackupsOnly(FAST), false);
+});
 
 Deno.test("missed locks are remembered by all hosts until the hosts that had a part pass a check", async () => {
   await using s = await scene("one", "one", "one");

@@ -58,6 +58,7 @@ class Host implements Disposable {
       pools: Object.assign(new Pools({ libc, tree }), {
         intruderAt: () => Promise.resolve(this.intruder),
         recorded: () => Promise.resolve([]),
+        isBackupsOnly: () => Promise.resolve(false),
         failures: () => Promise.resolve([]),
       }),
       fault: () => this.fault,

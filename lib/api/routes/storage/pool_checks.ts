@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../../http/respond.ts";
+import { BACKUP_POOLS_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { fieldIssue, VirtxError } from "../../../model/error.ts";
 import { type MessageLike, msg, safe } from "../../../model/message.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { poolId } from "../../../model/storage/pool.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
 import { VOLUME_POOLS } from "../../../registry/volume_pool_record.ts";
 import { listed } from "../../../std/listed.ts";
 import type { FailedChecks } from "../../../storage/failed_checks.ts";
@@ -26,6 +28,8 @@ import { askHosts } from "../../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
 import { addObjectChange } from "../../pipeline/object_change.ts";
+import type { RouteContext } from "../../route_context.ts";
+import { requireOnAllHosts } from "../../upgraded_hosts.ts";
 import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { forgetVolumePool } from "./volume_pools.ts";
@@ -44,31 +48,38 @@ const ForgetQuery = z.strictObject({
 });
 
 /** Dependencies of the operations below. */
-export interface PoolChecking extends PoolLookup {
+export interface PoolChecking extends PoolLookup, Pick<RouteContext, "peerOf"> {
   /** Carries out a step on this host. */
   readonly probe: (step: PoolStep) => Promise<PoolFindings>;
   readonly failedChecks: Pick<FailedChecks, "read" | "replace">;
+  readonly isBackupsOnly: (path: string) => Promise<boolean>;
 }
 
 /** Operations that add, check and forget pools of files. */
 export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & SecretRouting): void {
-  endpoints.add({
-    id: "StorageAdd",
-    access: "admin",
-    method: "post",
-    path: "/storage",
-    tag: "Storage",
-    summary: "Add a file pool",
-    description:
-      "Each host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails " +
-      "on a host, the pool gets its id, and no host uses another file system in its place. The request can be " +
-      "repeated.",
-    body: { schema: PoolAdditionSchema, example: { path: "/vms/ds/fast" } },
-    target: ({ body }) => body.path,
-    answers: { 200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema } },
-    failures: ["conflict", "storage"],
-    dryRun: ({ body: { path } }) => requireSound(o, path, { isDryRun: true }),
-  }, async ({ body: { path } }) => respondJson(200, { uuid: poolId(path), path, hosts: await add(o, path) }));
+  endpoints.add(
+    {
+      id: "StorageAdd",
+      access: "admin",
+      method: "post",
+      path: "/storage",
+      tag: "Storage",
+      summary: "Add a file pool",
+      description:
+        "Each host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails " +
+        "on a host, the pool gets its id, and no host uses another file system in its place. The request can be " +
+        "repeated.",
+      body: { schema: PoolAdditionSchema, example: { path: "/vms/ds/fast" } },
+      target: ({ body }) => body.path,
+      answers: {
+        200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema },
+      },
+      failures: ["conflict", "storage"],
+      dryRun: ({ body, exchange }) => add(o, exchange, body, { isDryRun: true }),
+    },
+    async ({ body, exchange }) =>
+      respondJson(200, { uuid: poolId(body.path), path: body.path, hosts: await add(o, exchange, body) }),
+  );
 
   endpoints.add({
     id: "StorageCheck",
@@ -84,11 +95,12 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     answers: { 200: { description: "The verdict of each host, even if it is bad", schema: PoolCheckSchema } },
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
-    const list = await collect(o, exchange), { pool: { path } } = find(list, uuid, "check");
+    const list = await collect(o, exchange),
+      { pool: { path, backups_only: isBackupsOnly = false } } = find(list, uuid, "check");
     return respondJson(200, {
       uuid,
       path,
-      hosts: inNetworkPool(path) ? networkVerdicts(o, list, path) : await check(o, path),
+      hosts: inNetworkPool(path) ? networkVerdicts(o, list, path) : await check(o, path, isBackupsOnly),
     });
   });
 
@@ -126,19 +138,25 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
 async function check(
   o: PoolChecking,
   path: string,
+  isBackupsOnly: boolean,
   { isDryRun }: Mode = {},
 ): Promise<readonly HostVerdict[]> {
   if (isDryRun) {
     const { checkPool } = await import("../../../storage/pool_check.ts");
-    return (await checkPool(path, hostsOf(o))).verdicts;
+    return (await checkPool(path, hostsOf(o), isBackupsOnly)).verdicts;
   }
   const { checkAndRemember } = await import("../../../storage/check_memory.ts");
-  return await checkAndRemember(path, hostsOf(o), o.failedChecks);
+  return await checkAndRemember(path, hostsOf(o), o.failedChecks, isBackupsOnly);
 }
 
 /** Checks a pool that is to be added. @throws VirtxError conflict: that has failed on a host */
-async function requireSound(o: PoolChecking, path: string, mode?: Mode): Promise<readonly HostVerdict[]> {
-  const verdicts = await check(o, path, mode);
+async function requireSound(
+  o: PoolChecking,
+  path: string,
+  isBackupsOnly: boolean,
+  mode: Mode,
+): Promise<readonly HostVerdict[]> {
+  const verdicts = await check(o, path, isBackupsOnly, mode);
   const failed = verdicts.filter(({ verdict }) => verdict === "failed");
   if (failed.length === 0) return verdicts;
   const issues = failed.flatMap(({ name, problems }) =>
@@ -150,12 +168,37 @@ async function requireSound(o: PoolChecking, path: string, mode?: Mode): Promise
   });
 }
 
-async function add(o: PoolChecking, path: string): Promise<readonly HostVerdict[]> {
-  const verdicts = await requireSound(o, path);
+async function add(
+  o: PoolChecking,
+  exchange: Exchange,
+  { path, backups_only: wanted }: z.DataOf<typeof PoolAdditionSchema>,
+  mode: Mode = {},
+): Promise<readonly HostVerdict[]> {
+  const wasBackupsOnly = await onStorage(msg`Cannot add pool ${path}`, () => o.isBackupsOnly(path));
+  const isBackupsOnly = wanted ?? wasBackupsOnly;
+  const isChanged = isBackupsOnly !== wasBackupsOnly;
+  if (isChanged && isBackupsOnly) await requireNoDisks(o, exchange, path);
+  // What is remembered must be about the pool as it is: missed locks go only once it refuses disks anyway.
+  const verdicts = await requireSound(o, path, isBackupsOnly, isChanged ? { isDryRun: true } : mode);
+  if (mode.isDryRun) return verdicts;
   // The check has shown that all hosts have the same storage, so one can record it for all.
-  const [problem] = (await o.probe({ step: "add", path, check: crypto.randomUUID() })).problems;
+  const step = { step: "add", path, check: crypto.randomUUID(), backups_only: wanted } as const;
+  const [problem] = (await o.probe(step)).problems;
   if (problem !== undefined) throw new VirtxError("storage", msg`Cannot add pool ${path}: ${problem}`);
+  if (!isChanged) return verdicts;
+  await check(o, path, isBackupsOnly);
+  const hosts = hostsOf(o);
+  await hosts.ask([...hosts.names.keys()], { ...step, step: "reload" });
   return verdicts;
+}
+
+/** @throws VirtxError conflict: a VM has a disk in the pool, or an older host could create one */
+async function requireNoDisks(o: PoolChecking, exchange: Exchange, path: string): Promise<void> {
+  requireOnAllHosts(o, BACKUP_POOLS_CAPABILITY, "add a pool for backups");
+  const { vms = [] } = (await collect(o, exchange)).items.find((pool) => pool.path === path) ?? {};
+  if (vms.length === 0) return;
+  const names = listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm).map(quoteIfNeeded));
+  throw new VirtxError("conflict", msg`Cannot add pool ${path} for backups: VMs have disks there: ${names}`);
 }
 
 async function forget(

@@ -165,6 +165,8 @@ function toJson(
     ...look,
     ...(lease !== undefined && { lease }),
     ...(pool.failures && { failed_check: failedCheckJson(pool.failures) }),
+    ...(pool.isBackupsOnly && { backups_only: true }),
+    ...(pool.encryption && { encryption: pool.encryption }),
     hosts: [{
       host,
       health,
@@ -316,10 +318,19 @@ function mergePools(
       uuid: poolId(path),
       health: worst,
       ...failed && { failed_check: failed },
+      ...seen.some((pool) => pool.backups_only) && { backups_only: true as const },
+      ...seen.some((pool) => pool.encryption) && { encryption: commonEncryption(seen) },
       hosts,
       vms,
     }];
   });
+}
+
+/** Each host has its own local pool, and mounts a shared one in its own way. */
+function commonEncryption(seen: readonly PoolJson[]): PoolJson["encryption"] {
+  const kinds = new Set(seen.filter(({ health }) => health !== "not_mounted").map((pool) => pool.encryption));
+  const [first = "unknown"] = kinds;
+  return kinds.has("none") ? "none" : kinds.size === 1 ? first : "unknown";
 }
 
 /** The same for pools of volumes. Each host only knows which volumes its own VMs have. */

@@ -7,6 +7,7 @@ import { IMAGES_ROOT } from "../../../model/paths.ts";
 import { exportAdvice, lunId } from "../../../model/storage/pool.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { isPoolName, POOL_NAME_RULE, volumePoolPath } from "../../../model/storage/volume.ts";
+import { eitherFlag } from "../../changes/either_flag.ts";
 import { readPassword } from "../../changes/password_input.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -26,15 +27,22 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (advice !== undefined) throw new VirtxError("invalid", `${ref} ${advice}`);
   const cluster = await context.cluster();
   const isLun = input.string("name") !== undefined || LUN.test(ref) || isUuid(ref);
+  const backupsOnly = eitherFlag(input, "backups-only", "no-backups-only");
+  if (backupsOnly !== undefined && (isLun || ref.includes("://"))) {
+    throw new VirtxError("invalid", "--backups-only is only for file systems");
+  }
   const { path, name, verdicts } =
     await (ref.includes("://")
       ? ofNetwork(context, input, cluster)
       : isLun
       ? ofVolumes(cluster, ref, input.string("name"))
-      : ofFiles(cluster, ref));
+      : ofFiles(cluster, ref, backupsOnly));
   await context.printer.list(VERDICT_VIEW, verdicts.map((verdict) => ({ ...verdict, path })));
   if (context.options.quiet) return ExitCode.ok;
-  context.err.line(sanitize(`${path}: added; --disk size=20GiB,pool=${name} creates a disk there`));
+  const use = backupsOnly
+    ? `virtx vm backup VM --pool ${name} stores a backup there`
+    : `--disk size=20GiB,pool=${name} creates a disk there`;
+  context.err.line(sanitize(`${path}: added; ${use}`));
   const unchecked = verdicts.filter(({ verdict }) => verdict !== "ok");
   if (unchecked.length > 0) {
     const later = isLun ? "check later with virtx storage list" : "check later with virtx storage check";
@@ -43,9 +51,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return ExitCode.ok;
 }
 
-async function ofFiles(cluster: Cluster, ref: string) {
+async function ofFiles(cluster: Cluster, ref: string, backupsOnly: boolean | undefined) {
   const path = poolPath(ref);
-  const { hosts } = await cluster.call("POST /storage", { body: { path } });
+  const { hosts } = await cluster.call("POST /storage", { body: { path, backups_only: backupsOnly } });
   return { path, name: path.slice(IMAGES_ROOT.length + 1), verdicts: hosts };
 }
 

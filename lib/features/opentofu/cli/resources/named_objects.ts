@@ -127,7 +127,7 @@ function poolDriver(common: Driver): Driver {
   };
   return {
     ...common,
-    fixed: ["lun", "monitors", "user"],
+    fixed: ["lun", "monitors", "user", "backups_only"],
     stillExists: (name) => `${name}: a pool of another storage has that name`,
     needsFreeName: (wanted, prior) => wanted.lun !== null && wanted.lun !== prior.lun,
     outputs: [
