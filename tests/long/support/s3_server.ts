@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** SeaweedFS on loopback, with a client that shares no code with virtxd's. */
+/** SeaweedFS, and a client for what tests check or do behind the back of virtxd. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { AwsClient } from "aws4fetch";
@@ -28,7 +28,8 @@ export class S3Server implements AsyncDisposable {
 
   private constructor(readonly origin: string, private readonly held: AsyncDisposableStack) {}
 
-  static async start(): Promise<S3Server> {
+  /** @param hostname where it serves S3, such as the address of a lab's bridge */
+  static async start(hostname: string = HOST): Promise<S3Server> {
     const weed = await condaProgram("seaweedfs", "4.18", "weed");
     await using held = new AsyncDisposableStack();
     const dir = held.use(await TempDir.create());
@@ -51,12 +52,13 @@ export class S3Server implements AsyncDisposable {
         "-volume.max=100",
         "-volume.minFreeSpace=0",
         "-s3",
+        `-s3.ip.bind=${hostname}`,
         `-s3.port=${port}`,
         "-s3.port.iceberg=0",
         `-s3.config=${dir.at("s3.json")}`,
-      ], { hostname: HOST, port }),
+      ], { hostname, port }),
     );
-    const server = new S3Server(`http://${HOST}:${port}`, held.move());
+    const server = new S3Server(`http://${hostname}:${port}`, held.move());
     await until(
       "the S3 server",
       async () => (await server.send("GET", "")).status === 200 || undefined,

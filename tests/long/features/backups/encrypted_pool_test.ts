@@ -60,11 +60,11 @@ Deno.test("backups on gocryptfs work from two hosts, and leave nothing in plain"
     const create = "virtx vm create --name other --memory 64MiB --disk size=2MiB,pool=safe";
     assert.match((await b.sh(create)).stderr, /only for backups/);
     assert.match(
-      (await a.sh(first.line("vm move-disk /vms/ds/one/a.qcow2 --pool safe"))).stderr,
+      (await a.sh(first.line("vm move-disk /vms/ds/one/a.qcow2 safe"))).stderr,
       /only for backups/,
     );
-    await a.must(`echo '{"kind":"pool","name":"safe","backups_only":true}' | virtx apply -f - --yes`);
-    const plain = await a.sh(`echo '{"kind":"pool","name":"safe"}' | virtx apply -f - --yes`);
+    await a.must(`echo '{"kind":"pool","name":"safe","backups_only":true}' | virtx apply - --yes`);
+    const plain = await a.sh(`echo '{"kind":"pool","name":"safe"}' | virtx apply - --yes`);
     assert.match(plain.stderr + plain.stdout, /backups_only.*cannot be changed/);
   });
 
@@ -99,7 +99,7 @@ Deno.test("backups on gocryptfs work from two hosts, and leave nothing in plain"
 
   await step("the NAS has no name, definition or image in plain", async () => {
     const search = (directory: string) =>
-      a.sh(`grep -rlaE '${MARKER}|<domain|${first.uuid}|^QFI.{2,5}\\b.*qcow2' ${directory} | wc -l`);
+      a.sh(`grep -rlaE '${MARKER}|<domain|${first.uuid}|disk0.qcow2' ${directory} | wc -l`);
     assert.ok(Number((await search(POOL)).stdout) >= 4);
     assert.equal(Number((await search(NAS)).stdout), 0);
     assert.equal(
