@@ -24,6 +24,7 @@ import { addDiskOperations } from "./routes/vms/disks.ts";
 import { addImageOperations, type ImageUseCases } from "./routes/vms/images.ts";
 import { addSnapshotOperations } from "./routes/vms/snapshots.ts";
 import { addTemplateOperations } from "./routes/vms/templates.ts";
+import { requireOnAllHosts } from "./upgraded_hosts.ts";
 
 /** The services behind pools, disks and images. A route exists only if its service is given. */
 export interface StorageServices {
@@ -65,7 +66,13 @@ export function addStorageRoutes(api: RouteContext, o: StorageServices): void {
       addNetworkPoolOperations(endpoints, { ...lookup, networkPools: o.networkPools, signer, catchUp });
     }
     if (o.poolChecks) {
-      addPoolCheckOperations(endpoints, { ...lookup, ...o.poolChecks, signer, catchUp, peerOf: api.peerOf });
+      addPoolCheckOperations(endpoints, {
+        ...lookup,
+        ...o.poolChecks,
+        signer,
+        catchUp,
+        requireEverywhere: (capability, what) => requireOnAllHosts(api, capability, what),
+      });
     }
   }
   if (o.poolFiles) addPoolFileOperations(endpoints, { poolFiles: o.poolFiles, inventory, hostUuid });

@@ -103,7 +103,7 @@ export class ApiCluster implements AsyncDisposable {
         port: Number(new URL(url).port),
         ...(hostUrl !== undefined && { hostPort: Number(new URL(hostUrl).port) }),
         prototype: false,
-        capabilities: new Set(["ownership_records"]),
+        capabilities: new Set(["backup_pools", "ownership_records"]),
       };
       members.set(uuid, { peer, cstate: HostState.active });
       hosts.push({

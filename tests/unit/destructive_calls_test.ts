@@ -73,7 +73,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],
   "storage/pool_probe.ts": [3, "its own probes"],
   "storage/pool_room.ts": [1, "purges the trash for a new disk, and says so"],
-  "storage/pools.ts": [2, "its own records"],
+  "storage/pools.ts": [4, "its own records"],
   "storage/drivers/file/file_driver.ts": [1, "passes a removal to the trash"],
   "features/backups/server/restic/past_repository.ts": [1, "its own copy of a CA certificate"],
   "features/backups/server/restic/restic.ts": [2, "its own key files"],

@@ -118,6 +118,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
     items.find((item: { uuid: string }) => item.uuid === host).fields.capabilities;
   assert.deepEqual(listed(uuid), [
     "attended_reboot",
+    "backup_pools",
     "cordon",
     "cpu_threads",
     "fs_freeze",
@@ -135,7 +136,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
     "skip_backup",
     "user_data",
   ]);
-  assert.deepEqual(listed(cluster.host(1).uuid), ["ownership_records"]);
+  assert.deepEqual(listed(cluster.host(1).uuid), ["backup_pools", "ownership_records"]);
   assert.deepEqual((await (await send("GET", `/hosts/${uuid}`)).json()).capabilities, listed(uuid));
 });
 

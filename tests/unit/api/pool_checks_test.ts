@@ -286,7 +286,8 @@ Deno.test("a pool for backups needs no locks, and takes no disks until it passes
     using _ = s.localLocks(1);
     assert.equal(await add({}), 422);
     s.host(1).vms = [numberedUuid(9)];
-    assert.equal(await add({ backups_only: true }), 422);
+    const refusal = await s.call("POST", "/storage", { path: FAST, backups_only: true });
+    assert.match((await refusal.json()).detail, /VMs have disks there/);
     s.host(1).vms = [];
     assert.ok(await add({ backups_only: true }, "?dry_run=true") < 300);
     assert.equal(await s.host(0).pools.isBackupsOnly(FAST), false);
@@ -305,7 +306,8 @@ Deno.test("a pool for backups needs no locks, and takes no disks until it passes
 
 Deno.test("a pool for backups must still be the same storage on all hosts", async () => {
   await using s = await scene("one", "two");
-  assert.equal((await s.call("POST", "/storage", { path: FAST, backups_only: true })).status, 422);
+  const refusal = await s.call("POST", "/storage", { path: FAST, backups_only: true });
+  assert.match(await refusal.text(), /not the same storage/);
   assert.equal(await s.host(0).pools.isBackupsOnly(FAST), false);
 });
 

@@ -28,8 +28,6 @@ import { askHosts } from "../../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
 import { addObjectChange } from "../../pipeline/object_change.ts";
-import type { RouteContext } from "../../route_context.ts";
-import { requireOnAllHosts } from "../../upgraded_hosts.ts";
 import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
 import { forgetVolumePool } from "./volume_pools.ts";
@@ -48,11 +46,13 @@ const ForgetQuery = z.strictObject({
 });
 
 /** Dependencies of the operations below. */
-export interface PoolChecking extends PoolLookup, Pick<RouteContext, "peerOf"> {
+export interface PoolChecking extends PoolLookup {
   /** Carries out a step on this host. */
   readonly probe: (step: PoolStep) => Promise<PoolFindings>;
   readonly failedChecks: Pick<FailedChecks, "read" | "replace">;
   readonly isBackupsOnly: (path: string) => Promise<boolean>;
+  /** @throws VirtxError conflict: a host lacks the capability */
+  readonly requireEverywhere: (capability: string, what: string) => void;
 }
 
 /** Operations that add, check and forget pools of files. */
@@ -194,7 +194,7 @@ async function add(
 
 /** @throws VirtxError conflict: a VM has a disk in the pool, or an older host could create one */
 async function requireNoDisks(o: PoolChecking, exchange: Exchange, path: string): Promise<void> {
-  requireOnAllHosts(o, BACKUP_POOLS_CAPABILITY, "add a pool for backups");
+  o.requireEverywhere(BACKUP_POOLS_CAPABILITY, "add a pool for backups");
   const { vms = [] } = (await collect(o, exchange)).items.find((pool) => pool.path === path) ?? {};
   if (vms.length === 0) return;
   const names = listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm).map(quoteIfNeeded));

@@ -2,7 +2,6 @@
 /** What this host reports about its replicas and replicated VMs: lists, problems and metrics. */
 import type { Fault } from "../../../diagnostics/health.ts";
 import { Runstate } from "../../../model/enums.ts";
-import { msg } from "../../../model/message.ts";
 import { listed } from "../../../std/listed.ts";
 import { differenceText } from "../client/replicas.ts";
 import { receives } from "../model/roles.ts";

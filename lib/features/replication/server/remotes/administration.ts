@@ -50,7 +50,10 @@ export class RemoteAdministration {
     const items = await Promise.all(Array.from((await remotes.all()).values(), async (remote) => {
       const { name, id, host, pool, quota, peer, downUntil = 0, selections = [] } = remote;
       const answer = peer && await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS })
-        .then((greeting) => ({ greeting, error: undefined }), (error) => ({ greeting: undefined, error: errorDetail(error) }));
+        .then(
+          (greeting) => ({ greeting, error: undefined }),
+          (error) => ({ greeting: undefined, error: errorDetail(error) }),
+        );
       const error = answer?.error;
       const own = records.filter((record) => record.remote === id);
       const receiving = own.filter(({ role }) => receives(role)).length;

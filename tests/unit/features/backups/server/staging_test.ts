@@ -88,9 +88,10 @@ Deno.test("a backup outlasts short hangs of its pool, and is aborted by a long o
   let looks = 0, given: AbortSignal | undefined;
   await using shared = await SharedStorage.create();
   const store = await shared.storage().backups();
-  store.probe = () => Promise.resolve({ answering: [], hung: [8, 16].includes(++looks) ? [] : ["p"] });
+  store.probe = () => Promise.resolve({ answering: [], hung: [8, 16].includes(++looks) ? [] : ["/vms"] });
   const stuck = (signal: AbortSignal) => new Promise(() => given = signal);
-  await assert.rejects(store.guard({ pool: "p" }, stuck, signal, 1), /pool p has stopped answering/);
+  await assert.rejects(store.guard({ pool: "/vms/ds/gone" }, stuck, signal, 1), /is not mounted/);
+  await assert.rejects(store.guard({ pool: "/vms" }, stuck, signal, 1), /pool .vms has stopped answering/);
   assert.deepEqual([looks, given?.aborted], [26, true]);
 });
 
