@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Words and flags that the CLI and the web UI share. */
 import { selectorText } from "../../../cli/changes/stored_selector.ts";
-import { amount, instant } from "../../../cli/output/human.ts";
+import { amount } from "../../../cli/output/human.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import type { Remote, Replica } from "../../../model/api.gen.ts";
 import type { StartRule } from "../../../model/definition/start_order.ts";
@@ -51,7 +51,10 @@ export function bytesText(bytes: number): string {
 export function noteOf(
   { role, error, obstacle, difference, activity, sourcestate, losses, discarded, keptuntil }: Replica,
 ): string {
-  if (discarded) return `its source has deleted it${keptuntil ? `; kept until ${instant(keptuntil)}` : ""}`;
+  if (discarded) {
+    const end = keptuntil ? `; kept until ${new Date(keptuntil).toISOString().slice(0, 19)}Z` : "";
+    return `its source has deleted it${end}`;
+  }
   if (sourcestate === "deleted") return "the VM was deleted at its source";
   // Unlike the other losses, this one stops a switchover.
   const weakening = losses?.some((loss) => loss.startsWith(WEAKENING_PREFIX))
