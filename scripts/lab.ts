@@ -15,7 +15,7 @@ import type { LabHost } from "./lab/host.ts";
 import { Lab, type LabOptions } from "./lab/lab.ts";
 import { RealHost } from "./lab/real_host.ts";
 import { statusReport } from "./lab/report.ts";
-import { labNames } from "./lab/state.ts";
+import { labNames, type Platform, PLATFORMS } from "./lab/state.ts";
 import { ensurePackages, FRESH_ROOT_PACKAGES } from "./packages.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress, seconds } from "./progress.ts";
@@ -24,6 +24,7 @@ import { throughSudo } from "./root.ts";
 const USAGE = `deno task lab COMMAND [--name LAB]
 
   up [--hosts N] [--sites N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph] [--time-scale FACTOR]
+     [--platform kvm|selinux|arm64]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
@@ -32,7 +33,8 @@ const USAGE = `deno task lab COMMAND [--name LAB]
                                       they have sanlock, for leases; --watchdog adds an emulated watchdog.
                                       --ceph starts a Ceph cluster, and adds its pool rbd://vms. With
                                       --time-scale 0.2, virtxd polls and retries five times as often. With
-                                      --sites 2, virt1 and virt2 are two clusters that share no storage
+                                      --sites 2, virt1 and virt2 are two clusters that share no storage.
+                                      --platform makes real hosts with Debian 13 and an emulated KVM
   page                                prints the address of a secure lab's web page and a token for it, and
                                       adds a small Linux as an image for new VMs
   down [--all]                        ends a lab, or all of them, and removes their files
@@ -139,6 +141,12 @@ function timeScaleOf(text: string | undefined): number | undefined {
   throw new Error(`--time-scale takes a number above 0 and at most 1, not "${text}"`);
 }
 
+function platformOf(text: string | undefined): Platform | undefined {
+  const platform = PLATFORMS.find((name) => name === text);
+  if (text === platform) return platform;
+  throw new Error(`--platform takes one of ${PLATFORMS.join(", ")}, not "${text}"`);
+}
+
 /** Makes the arguments of the program that `exec` runs positional, whatever they look like. */
 function protectProgram(args: readonly string[]): string[] {
   const host = args.findIndex((arg, i) => !arg.startsWith("-") && args[i - 1] !== "--name");
@@ -156,6 +164,7 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       sites: { type: "string" },
       insecure: { type: "boolean", default: false },
       real: { type: "boolean", default: false },
+      platform: { type: "string" },
       sanlock: { type: "boolean", default: false },
       watchdog: { type: "boolean", default: false },
       ceph: { type: "boolean", default: false },
@@ -165,7 +174,8 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
       follow: { type: "boolean", default: false },
     },
   });
-  const { name = "lab", real, sanlock, watchdog } = values;
+  const { name = "lab", sanlock, watchdog } = values;
+  const platform = platformOf(values.platform);
   const host = async () => (await theLab(name)).host(hostName);
   switch (command) {
     case "up":
@@ -174,7 +184,8 @@ async function main([command = "", ...args]: readonly string[]): Promise<void> {
         hosts: integer(values.hosts),
         sites: values.sites === undefined ? undefined : integer(values.sites),
         secure: !values.insecure,
-        real,
+        real: values.real || platform !== undefined,
+        platform,
         sanlock,
         watchdog,
         timeScale: timeScaleOf(values["time-scale"]),

@@ -6,7 +6,7 @@ import type { Progress } from "../progress.ts";
 import { isReady, LabHost, markReady } from "./host.ts";
 import { buildSwitch, chooseSubnet, hostAddress, uplinkName } from "./network.ts";
 import { RealHost } from "./real_host.ts";
-import { realImage } from "./real_image.ts";
+import { realMachine } from "./real_machine.ts";
 import { endRealms, Realm } from "./realm.ts";
 import { secureCluster } from "./bare_host.ts";
 import { isRunning } from "./process_identity.ts";
@@ -49,6 +49,8 @@ export interface LabOptions {
   readonly bare?: boolean;
   /** See {@link LabRecord.real}. An existing lab must be of the same kind. */
   readonly real?: boolean;
+  /** See {@link LabRecord.platform}. Only for a new lab with real hosts. */
+  readonly platform?: LabRecord["platform"];
   /** See {@link LabRecord.sanlock}. Only for a new lab. Implied by `watchdog`. */
   readonly sanlock?: boolean;
   /** See {@link LabRecord.watchdog}. Only for a new lab. */
@@ -83,7 +85,7 @@ export class Lab {
     using _lock = await lockLab(name);
     const lab = new Lab(await plan(options));
     if (options.real) {
-      await Promise.all(lab.hosts.map((_, at) => realImage(at, lab.record.sanlock ?? false, progress)));
+      await Promise.all(lab.hosts.map((_, at) => realMachine(lab.record, at, progress)));
     }
     const lan = await progress.step(
       `Lab ${lab.record.name}: network ${lab.record.subnet}.0/24`,
@@ -204,6 +206,16 @@ async function plan(options: LabOptions): Promise<LabRecord> {
   for (const part of ["sanlock", "watchdog"] as const) {
     if (old && options[part] && !old[part]) throw new Error(`Lab ${name} has no ${part}: end it first`);
   }
+  const { platform } = old ?? options;
+  if ((options.platform ?? platform) !== platform) {
+    throw new Error(`Lab ${name} has another platform: end it first`);
+  }
+  if (platform === "arm64" && (options.secure || options.hosts > 1)) {
+    throw new Error("An arm64 lab has one host, which cannot run this machine's virtxd: add --insecure");
+  }
+  if (platform && (options.sanlock || options.watchdog)) {
+    throw new Error(`The hosts of the platform ${platform} have no sanlock`);
+  }
   const sites = (old ?? options).sites ?? 1;
   if ((options.sites ?? sites) !== sites) throw new Error(`Lab ${name} has ${sites} site(s): end it first`);
   if (!(sites >= 1 && sites <= MOST_HOSTS)) {
@@ -237,6 +249,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     bare,
     ...(sites > 1 && { sites }),
     ...(real && { real }),
+    ...(platform && { platform }),
     ...(sanlock && { sanlock }),
     ...(watchdog && { watchdog }),
     ...(timeScale !== undefined && { timeScale }),

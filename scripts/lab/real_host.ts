@@ -6,7 +6,7 @@ import { installVirtxd } from "./bare_host.ts";
 import { type HostStatus, inEnvironment, LabHost, markReady } from "./host.ts";
 import { hardwareAddress, isConnected } from "./network.ts";
 import { silentProgress } from "../progress.ts";
-import { type RealImage, realImage } from "./real_image.ts";
+import { type RealMachine, realMachine } from "./real_machine.ts";
 import type { Realm } from "./realm.ts";
 import { hostsFile } from "./services.ts";
 import { until } from "./until.ts";
@@ -15,14 +15,8 @@ import { until } from "./until.ts";
 const PATIENCE_MS = 30 * 60_000;
 
 /** Kernel parameters that save time on an emulated processor, see guest/disk.ts. */
-const PARAMETERS = "console=ttyS0 quiet mitigations=off no_timer_check cryptomgr.notests nokaslr " +
+const PARAMETERS = "quiet mitigations=off no_timer_check cryptomgr.notests nokaslr " +
   "norandmaps init_on_alloc=0";
-
-/**
- * Enough for Deno. With "max", Debian 13's kernel has locked up on QEMU 7.2. There is no nested KVM, because
- * a UEFI guest under it crashes that QEMU.
- */
-const CPU = "qemu64,+ssse3,+sse4.1,+sse4.2,+popcnt,+aes,+pclmulqdq,+rdtscp,-svm";
 
 /**
  * The host's clock counts instructions: each takes 2 ns. So nothing on the host times out on a busy machine.
@@ -58,7 +52,7 @@ const SSH = [
 const NO_SESSIONS = "sed -i '/pam_systemd\\|pam_motd/d' /etc/pam.d/common-session /etc/pam.d/sshd";
 
 /** libvirt recompiles a guest's profile for every file. This halves the time, and the policy is the same. */
-const QUICK_PROFILES = "echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf";
+const QUICK_PROFILES = "[ ! -d /etc/apparmor ] || echo Optimize=no-expr-simplify >>/etc/apparmor/parser.conf";
 
 /** On one emulated core, a booting guest would keep Serf and virtxd from answering in time. */
 const DAEMONS_FIRST = "systemctl set-property system.slice CPUWeight=400";
@@ -84,7 +78,7 @@ export class RealHost extends LabHost {
     if (!await this.ready() || !await isConnected(lan, this.name)) {
       const realm = await this.restart([]);
       const index = this.lab.hosts.findIndex(({ name }) => name === this.name);
-      await this.#start(lan, realm, await realImage(index, this.lab.sanlock ?? false, silentProgress));
+      await this.#start(lan, realm, await realMachine(this.lab, index, silentProgress));
       await markReady(this.directory, realm);
     }
     await until(`${this.name} to boot`, async () => {
@@ -176,7 +170,8 @@ export class RealHost extends LabHost {
   }
 
   /** Starts QEMU with a port at the lab's switch. */
-  async #start(lan: Realm, realm: Realm, image: RealImage): Promise<void> {
+  async #start(lan: Realm, realm: Realm, machine: RealMachine): Promise<void> {
+    const { image } = machine;
     const disk = `${this.directory}/disk.qcow2`;
     if (!await exists(disk)) {
       await must(["qemu-img", "create", "-q", "-f", "qcow2", "-b", image.disk, "-F", "raw", disk]);
@@ -186,22 +181,24 @@ export class RealHost extends LabHost {
     // systemd strips the quotes. They hide ip= from Debian 13's initramfs, which would wait 180 s for br0.
     const network = `net.ifnames=0 bridge=br0:eth0 "ip=${address}:::255.255.255.0::br0:none"`;
     const identity = `systemd.hostname=${name} systemd.machine_id=${machineId}`;
-    const isAlone = this.lab.hosts.length === 1, clock = isAlone ? [] : await slowClock(CLOCK_SLOWDOWN);
+    const hasOwnTime = machine.clock === "instructions" && this.lab.hosts.length === 1;
+    const clock = hasOwnTime || machine.clock === "real" ? [] : await slowClock(CLOCK_SLOWDOWN);
+    const parameters = [network, identity, PARAMETERS, ...machine.parameters, ...clock];
     const qemu = [
-      "qemu-system-x86_64",
+      ...machine.emulator,
       "-daemonize",
       "-no-user-config",
       "-nodefaults",
       ...["-display", "none", "-serial", `file:${this.directory}/console.log`],
       ...["-name", name, "-uuid", uuid],
-      ...["-machine", "q35,accel=tcg", "-cpu", CPU, "-smp", "1", "-m", "2560"],
+      ...["-smp", "1", "-m", "2560"],
       ...["-kernel", image.kernel, "-initrd", image.initramfs],
-      ...["-append", `root=/dev/vda rw ${network} ${identity} ${PARAMETERS} ${clock.join(" ")}`],
+      ...["-append", `root=/dev/vda rw ${parameters.join(" ")}`],
       ...["-drive", `file=${disk},if=virtio,cache=unsafe`],
       ...["-netdev", `tap,id=lan,ifname=${name},script=no,downscript=no`],
-      ...["-device", `virtio-net-pci,netdev=lan,mac=${hardwareAddress(address)}`],
+      ...["-device", `virtio-net-pci,netdev=lan,romfile=,mac=${hardwareAddress(address)}`],
       ...["-device", "virtio-rng-pci"],
-      ...(isAlone ? OWN_TIME : ["-rtc", `base=${(await this.#labTime()).slice(0, 19)}`]),
+      ...(hasOwnTime ? OWN_TIME : ["-rtc", `base=${(await this.#labTime()).slice(0, 19)}`]),
     ];
     await must(lan.enter(["net"], realm.enter(["pid"], qemu)), { discard: true });
     await lan.ip([`link set ${name} master br0 up`]);

@@ -44,7 +44,16 @@ export async function installLine(first: string = "libvirt", page: string = "ins
 export async function realImage(index: number, hasSanlock: boolean, progress: Progress): Promise<RealImage> {
   const suite = SUITES[index % SUITES.length] ?? SUITES[0];
   const leases = hasSanlock ? (await installLine("sanlock", "storage/leases.md")).split(" ").slice(2) : [];
-  const install = [await installLine(), ...leases].join(" ");
+  return await debianImage(suite, [await installLine(), ...leases].join(" "), progress);
+}
+
+/** The image of a Debian 13 that also has the SELinux policy. The kernel's parameters turn that on. */
+export async function labelledImage(progress: Progress): Promise<RealImage> {
+  const selinux = "selinux-policy-default policycoreutils-python-utils";
+  return await debianImage("trixie", `${await installLine()} ${selinux}`, progress);
+}
+
+async function debianImage(suite: string, install: string, progress: Progress): Promise<RealImage> {
   const sources = await Promise.all([FRESH_ROOT, REAL_ROOT].map((path) => Deno.readTextFile(path)));
   const name = `real-${await hashOf([...PACKAGES, DISK_SIZE, install, ...sources])}`;
   const directory = await cached(
@@ -59,7 +68,8 @@ export async function realImage(index: number, hasSanlock: boolean, progress: Pr
   return imageIn(directory);
 }
 
-function imageIn(directory: string): RealImage {
+/** The files of the image in a directory. */
+export function imageIn(directory: string): RealImage {
   return {
     disk: `${directory}/disk`,
     kernel: `${directory}/vmlinuz`,

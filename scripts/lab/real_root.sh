@@ -37,3 +37,12 @@ touch /etc/.updated /var/.updated
 
 apt-get clean
 rm -rf /var/lib/apt/lists/* /usr/sbin/policy-rc.d
+
+# A first boot that labels all files for SELinux would take far longer. The bind mount shows what other mounts hide.
+contexts=/etc/selinux/default/contexts/files/file_contexts
+if [ -f $contexts ]; then
+  rm -f /.autorelabel
+  mount --bind / /mnt
+  setfiles -m -F -r /mnt $contexts /mnt
+  umount /mnt
+fi

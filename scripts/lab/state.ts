@@ -23,6 +23,9 @@ export interface HostRecord {
   readonly address: string;
 }
 
+export const PLATFORMS = ["kvm", "selinux", "arm64"] as const;
+export type Platform = typeof PLATFORMS[number];
+
 export interface LabRecord {
   readonly name: string;
   /** Distinguishes its processes from those of all other labs, whatever their names and directories. */
@@ -40,6 +43,8 @@ export interface LabRecord {
   readonly sites?: number;
   /** Whether hosts are virtual machines, see real_host.ts. */
   readonly real?: boolean;
+  /** For real hosts other than stock Debian without KVM, see real_machine.ts. All of these have /dev/kvm. */
+  readonly platform?: Platform;
   /** Whether hosts have sanlock and libvirt's plugin for it. On bare hosts it is installed, and no more. */
   readonly sanlock?: boolean;
   /** Whether hosts have a watchdog device, see watchdog.ts. */
