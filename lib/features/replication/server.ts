@@ -19,6 +19,7 @@ import { DEPARTED_DEVICES } from "./schema/departures.ts";
 import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
+import { LINKED_SERVERS_CAPABILITY } from "./model/settings.ts";
 import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
 import { TRASH_CAPABILITY } from "./model/trash.ts";
 import { replicationAssociations } from "./server/associations.ts";
@@ -28,7 +29,13 @@ import { ownCapabilities } from "../../model/cluster/capabilities.ts";
 const TICK_MS = 5_000;
 
 export const replicationFeature: ServerFeature<LazyReplicator> = {
-  capabilities: ["remote_bandwidth", "replication", SOURCE_STATES_CAPABILITY, TRASH_CAPABILITY],
+  capabilities: [
+    LINKED_SERVERS_CAPABILITY,
+    "remote_bandwidth",
+    "replication",
+    SOURCE_STATES_CAPABILITY,
+    TRASH_CAPABILITY,
+  ],
   objectKinds: [{ id: "RemoteObject", kind: REMOTES }, { id: "ReplicationObject", kind: REPLICATIONS }],
 
   open(host) {

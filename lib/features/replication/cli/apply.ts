@@ -98,7 +98,10 @@ async function selectionsIn(site: Site): Promise<readonly Selection[]> {
 }
 
 /** Adds the default settings to a file's fields, and spells them as the lists do. */
-function withSettings({ verify: given, ...fields }: Fields, now: Fields | undefined): Fields {
+function withSettings(
+  { verify: given, startalone = false, ...fields }: Fields,
+  now: Fields | undefined,
+): Fields {
   const verify = verifyText(given === undefined ? undefined : parseVerify(String(given), "verify"));
   const { remote, every, bandwidth, pools, ...rest } = {
     remote: undefined,
@@ -114,6 +117,7 @@ function withSettings({ verify: given, ...fields }: Fields, now: Fields | undefi
     every: intervalText(secondsOf(every)),
     // The lists omit the default, and older hosts refuse the field.
     ...(verify !== verifyText() || now?.verify !== undefined) && { verify },
+    ...(startalone !== false || now?.startalone !== undefined) && { startalone },
     bandwidth: typeof bandwidth === "string" ? sizeOf(bandwidth, "bandwidth") : bandwidth,
     pools: Object.fromEntries(
       Object.entries(pools).map(([from, to]) => [poolPath(from), poolPath(String(to))]),

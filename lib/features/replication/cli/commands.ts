@@ -263,6 +263,8 @@ export const VM_COMMANDS: readonly Command[] = [
         summary: "The remote's pool for a pool here; or none",
       },
       { ...NET, summary: `${NET.summary}; or none` },
+      { name: "start-alone", summary: "Start also while the remote is silent, at the risk of running twice" },
+      { name: "no-start-alone", summary: "Start only with the remote's answer (the default)" },
     ],
     examples: [{ command: "virtx vm replicate web1 --to munich --every 1m", summary: "Every minute" }],
     load: change("replicate"),

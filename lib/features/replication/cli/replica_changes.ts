@@ -18,6 +18,7 @@ import type { Replica } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { bytesText, differenceText, parseMap, parseVerify, startRuleOfReplica } from "../client/replicas.ts";
+import { START_ALONE_RISK } from "../model/settings.ts";
 import { findReplica } from "./replica_list.ts";
 import { storeSelector } from "./selectors.ts";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
@@ -35,7 +36,11 @@ export async function replicate(context: Context, input: Input): Promise<ExitCod
     bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
     pools: input.flag("pool") ? parseMap(input.strings("pool"), "--pool", poolPath) : undefined,
     networks: input.flag("net") ? parseMap(input.strings("net"), "--net") : undefined,
+    startalone: input.flag("no-start-alone") ? false : input.flag("start-alone") || undefined,
   };
+  if (input.flag("start-alone") && input.flag("no-start-alone")) {
+    throw new VirtxError("invalid", "Use either --start-alone or --no-start-alone");
+  }
   if (input.flag("exclude") && !input.flag("selector")) {
     throw new VirtxError("invalid", "--exclude needs --selector");
   }
@@ -181,7 +186,10 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
   }
   // A dry run would wait for the lost source.
   if (!input.flag("yes")) {
-    await showWarnings(context, vms, ({ losses }) => Promise.resolve(losses?.join("; ")));
+    const isUnasked = body.fence || body.confirm;
+    const risksOf = ({ losses = [], startalone }: Replica): string =>
+      [...losses, ...isUnasked && startalone ? [START_ALONE_RISK] : []].join("; ");
+    await showWarnings(context, vms, (vm) => Promise.resolve(risksOf(vm) || undefined));
   }
   const risk = body.confirm ? " A VM that still runs at the source will run twice." : "";
   const lost = input.flag("point")

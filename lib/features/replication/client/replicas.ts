@@ -48,9 +48,8 @@ export function bytesText(bytes: number): string {
 }
 
 /** What there is to know or do about a replica, beside its state. */
-export function noteOf(
-  { role, error, obstacle, difference, activity, sourcestate, losses, discarded, keptuntil }: Replica,
-): string {
+export function noteOf(replica: Replica): string {
+  const { role, error, obstacle, difference, activity, sourcestate, losses, discarded, keptuntil } = replica;
   if (discarded) {
     const end = keptuntil ? `; kept until ${new Date(keptuntil).toISOString().slice(0, 19)}Z` : "";
     return `its source has deleted it${end}`;
@@ -63,7 +62,7 @@ export function noteOf(
   return error ||
     (role === "superseded"
       ? "the remote has promoted it; fail it back"
-      : obstacle || difference || activity || weakening);
+      : obstacle || difference || activity || weakening || (replica.startalone ? "starts alone" : ""));
 }
 
 /** What a verification has found. The replica is the subject. */

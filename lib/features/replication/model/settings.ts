@@ -13,7 +13,17 @@ export interface Settings {
   readonly networks: Readonly<Record<string, string>>;
   /** Seconds between two verifications, or 0 for none. Absent for the default, as 0.4.0 has it. */
   readonly verify?: number | undefined;
+  /** Whether the VM starts while the remote does not answer. Absent for no, as earlier versions have it. */
+  readonly startalone?: boolean | undefined;
 }
+
+/** The capability of hosts that know `startalone`, shared remotes, and the modes of a switchover. */
+export const LINKED_SERVERS_CAPABILITY = "linked_servers";
+
+/** What a promotion without the source's word risks if the VM has `startalone`. */
+export const START_ALONE_RISK =
+  "its source starts it without asking while this cluster is out of reach, so it could run twice; " +
+  "keep the source off until the link is back";
 
 export const VERIFY_DEFAULT_S = 30 * 86_400;
 export const VERIFY_MAX_S = 366 * 86_400;
@@ -32,6 +42,7 @@ export function withChange(old: Settings, given: SettingsChange): Settings {
     pools: given.pools ?? old.pools,
     networks: given.networks ?? old.networks,
     ...verify !== VERIFY_DEFAULT_S && { verify },
+    ...(given.startalone ?? old.startalone) && { startalone: true },
   };
 }
 

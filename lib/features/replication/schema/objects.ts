@@ -5,7 +5,7 @@ import { pathProblem } from "../../../model/rules.ts";
 import { diskRef } from "../../../model/storage/disk_ref.ts";
 import { BY_NAME, type ObjectKind } from "../../../registry/cluster_objects.ts";
 import { parseAddress } from "../../../std/address.ts";
-import { int32, text, Uuid } from "../../../wire/fields.ts";
+import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import { SelectorSchema } from "../../../wire/jobs.ts";
 import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
@@ -42,6 +42,8 @@ export const SettingsSchema = z.object({
   pools: mapTo(FilePool, "The remote's pools, by the paths of the VM's pools"),
   networks: mapTo(NetworkName, "The remote's networks (NAME, bridge:NAME, network:NAME), by the VM's"),
   verify: int32("Seconds between two verifications; 0: none. Default: 30 days", VERIFY_MAX_S).optional(),
+  startalone: flag("Whether the VM starts while the remote is silent, at the risk of running twice")
+    .optional(),
 });
 
 export const RemoteHosts = z.array(z.object({ uuid: Uuid, name: z.string().max(255) })).max(2_000);

@@ -11,11 +11,12 @@ import { countIn, orNone, parsed, sizeFlag, sizeIn, uuidOf } from "../../../page
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import type { Offer } from "../../../page/parts/list.tsx";
+import { capitalised } from "../../../page/parts/states.tsx";
 import { linesOf } from "../../../page/parts/tags.tsx";
 import { DurationField, RateField } from "../../../page/widgets/units.tsx";
 import { SelectorField, VmField, VmsField } from "../../../page/widgets/vms.tsx";
 import { intervalText, mapPairs, parseMap, parseVerify, verifyText } from "../client/replicas.ts";
-import { DEFAULT_SETTINGS } from "../model/settings.ts";
+import { DEFAULT_SETTINGS, START_ALONE_RISK } from "../model/settings.ts";
 
 const NETWORKS = {
   key: "networks",
@@ -53,7 +54,8 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
   }
   const read = old &&
     await readObject<{ settings: typeof DEFAULT_SETTINGS }>("GET /objects/replications/{name}", old.uuid);
-  const { every, keep, verify, bandwidth, pools, networks } = read?.spec.settings ?? DEFAULT_SETTINGS;
+  const { every, keep, verify, bandwidth, pools, networks, startalone = false } = read?.spec.settings ??
+    DEFAULT_SETTINGS;
   showForm({
     title: old
       ? `Edit the replication of ${old.name}`
@@ -70,6 +72,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       bandwidth: sizeFlag(bandwidth || undefined),
       pools: mapPairs(pools).join("\n"),
       networks: mapPairs(networks).join("\n"),
+      startalone,
     },
     fields: ({ exclude }) => [
       isBySelector && {
@@ -90,6 +93,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       },
       { key: "every", label: "Interval", isRequired: true, isHalf: true, widget: DurationField },
       { key: "keep", label: "Earlier points to keep", isHalf: true },
+      { key: "startalone", label: "Start also while the remote does not answer" },
       { key: "verify", label: "Verify every", placeholder: "Never", isAdvanced: true, widget: DurationField },
       {
         key: "bandwidth",
@@ -112,7 +116,8 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       const { vm, remote } = values;
       const interval = parsed(values, "verify", (text) => parseVerify(text || "none", ""));
       const settings = {
-        // Older hosts refuse the field.
+        // Older hosts refuse these two fields.
+        startalone: values.startalone === startalone ? undefined : values.startalone,
         verify: verifyText(interval) === verifyText(verify) ? undefined : interval,
         every: parsed(values, "every", (text) => Math.ceil(parseDuration(text, "") / 1_000)),
         keep: countIn(values, "keep", 0),
@@ -130,7 +135,11 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
         bandwidth: values.bandwidth || old && "0",
         pool: pairs(values.pools),
         net: pairs(values.networks),
+        "start-alone": settings.startalone === true,
+        "no-start-alone": settings.startalone === false,
       });
+      const risk = values.startalone &&
+        `If a replica is promoted while ${remote} is out of reach, a start here makes its VM run twice.`;
       if (isBySelector) {
         const excluded = linesOf(values.exclude);
         const { selector = {}, exclude } =
@@ -141,7 +150,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
           words: ["vm", "replicate", ...flags({ selector: values.selector, exclude: excluded }), ...own],
           effects: [
             `VMs that match, now or later, are sent to ${remote} every ${values.every}.`,
-            `They then only start if ${remote} answers, or if you confirm that it is down.`,
+            risk || `They then only start if ${remote} answers, or if you confirm that it is down.`,
             "Those that are replicated already keep their settings.",
           ],
           done: `Matching VMs are replicated to ${remote}.`,
@@ -154,7 +163,7 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
         words: ["vm", "replicate", vm, ...own],
         effects: [
           `The changes of ${vm} are sent to ${remote} every ${values.every}. A promotion loses later writes.`,
-          !old && `${vm} then only starts if ${remote} answers, or if you confirm that it is down.`,
+          risk || !old && `${vm} then only starts if ${remote} answers, or if you confirm that it is down.`,
         ],
         done: `${vm} is replicated to ${remote}.`,
       };
@@ -244,6 +253,7 @@ export function promote(replica: Replica): void {
           // The dry run is more exact, but takes long if the source is lost.
           !!replica.losses?.length && `As of its last cycle, ${replica.losses.join("; ")}.`,
           body.confirm && "If the VM still runs at its source, it will run twice.",
+          proof !== "" && replica.startalone && `${capitalised(START_ALONE_RISK)}.`,
         ],
         done: `${body.name ?? name} is now a VM of this cluster.`,
       };

@@ -42,6 +42,8 @@ export async function promoteAll({ name: remote }: Remote): Promise<void> {
           `The data is up to ${age(oldest, Date.now())} old. Later writes and the earlier points are lost.`,
           incomplete > 0 && `It leaves out ${counted(incomplete, "replica")} without a complete copy.`,
           body.confirm && `A VM that still runs at ${remote} will run twice.`,
+          proof !== "" && replicas.some(({ startalone }) => startalone) &&
+          `${remote} starts some of them without asking. Keep it off until the link is back, or they run twice.`,
           ...lossesOf(replicas),
           MAY_CLOSE,
         ],

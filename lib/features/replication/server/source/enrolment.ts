@@ -17,7 +17,7 @@ import { Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { excludeFromSelections } from "../remotes/selections.ts";
 import { filePools, replaceRecord, type Site } from "../common/site.ts";
-import { requireUpgradedRemote } from "../common/upgrades.ts";
+import { requireLinkedServers, requireUpgradedRemote } from "../common/upgrades.ts";
 import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
@@ -56,6 +56,9 @@ export async function enrol(
         msg`it is replicated to another remote; run [virtx replica delete] first`,
       );
     }
+    const unannounced = given.startalone && !record.settings.startalone
+      ? await checkStartAlone(remotes, record.remote)
+      : [];
     await work.onStorage(vm, VERB, async () => {
       if (mode.isDryRun) {
         return void guardedEdit(mode, replications.kind.name, isNew ? undefined : record, () => record);
@@ -72,10 +75,21 @@ export async function enrol(
       );
     }, mode);
     if (!mode.isDryRun) senders.interrupt(vm);
-    return warningsOf(site, await hypervisor.definition(vm), isNew ? undefined : record, given).join("; ") ||
-      undefined;
+    const warnings = warningsOf(site, await hypervisor.definition(vm), isNew ? undefined : record, given);
+    return [...warnings, ...unannounced].join("; ") || undefined;
   } catch (error) {
     throw VirtxError.wrap(error, msg`Cannot ${vms.what(vm, VERB)}`);
+  }
+}
+
+/** Whoever promotes the replica has to be warned, so the remote must know the setting. Returns warnings. */
+async function checkStartAlone(remotes: Remotes, remote: string): Promise<readonly string[]> {
+  try {
+    await requireLinkedServers(remotes, remote, "--start-alone");
+    return [];
+  } catch (error) {
+    if (!isAway(error)) throw error;
+    return ["the remote does not answer, so a promotion there cannot warn of this until the next cycle"];
   }
 }
 

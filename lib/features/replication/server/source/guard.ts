@@ -45,8 +45,12 @@ export async function requireRightToStart(
   const standing = await remotes.ask(record).catch((error) => {
     if (!isAway(error)) throw VirtxError.wrap(error, cannot);
     if (site.clock() < (remote?.downUntil ?? 0)) return undefined;
+    if (record.settings.startalone) {
+      return void site.log.warn("a VM may start without the answer of its remote", { vm });
+    }
     const way = remote
-      ? msg`[virtx remote confirm-down ${remote.name}]`
+      ? msg`[virtx remote confirm-down ${remote.name}]; or always allow that, with
+        [virtx vm replicate ${record.name} --start-alone]`
       : msg`[virtx replica delete --force]`;
     throw passing(
       msg`its replica may have been promoted, and ${errorDetail(error)}; if you know it was not, run ${way}`,

@@ -12,7 +12,7 @@ import { Generations } from "../../../../vm/changes/generations.ts";
 import type { WorkflowControl } from "../../../../vm/operations/operation_handle.ts";
 import type * as z from "../../../../wire/zod.ts";
 import type { Point } from "../../model/points.ts";
-import { mapped } from "../../model/settings.ts";
+import { mapped, START_ALONE_RISK } from "../../model/settings.ts";
 import type { PromoteOptions } from "../../schema/api.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import { type Outcome, type Takeover, type TakeoverCheck } from "../../schema/protocol.ts";
@@ -87,6 +87,7 @@ export class Promotions {
       if (record.role === "promoting") return mode.isDryRun ? [] : await this.#finish(record);
       const { point, plan } = await this.#plan(record, request.point, request);
       const proof = await this.#prove(record, request, mode, silence);
+      if (proof !== BY_WORD && record.settings.startalone) notes.push(START_ALONE_RISK);
       if (starts && request.keep_stopped && !ranAtSource(record, proof === BY_WORD)) {
         starts = false;
         notes.push("it stays off, as it was at its source");
