@@ -6,8 +6,9 @@ import { fromLibvirt } from "../domain_xml/former_paths.ts";
 
 /** virDomainSnapshotCreateFlags */
 const NO_METADATA = 1 << 2, DISK_ONLY = 1 << 4, REUSE_EXT = 1 << 5, ATOMIC = 1 << 7;
-/** VIR_DOMAIN_SAVE_RUNNING */
+/** virDomainSaveRestoreFlags */
 const RUNNING = 1 << 1;
+const PAUSED = 1 << 2;
 
 /**
  * The calls for snapshots of running guests. libvirt keeps no record of them, because it would refuse to
@@ -74,15 +75,46 @@ export class GuestSnapshots {
    * virDomainRestoreFlags: the guest goes on with the memory in a file. The definition stays as it is.
    * @param adapt returns the XML for this run from the definition
    */
-  async restore(uuid: string, file: string, adapt: (definition: string) => string): Promise<void> {
+  async restore(
+    uuid: string,
+    file: string,
+    adapt: (definition: string) => string,
+    { staysPaused }: { readonly staysPaused?: boolean } = {},
+  ): Promise<void> {
+    const flags = staysPaused ? PAUSED : RUNNING;
     await this.#scheduler.use(
       "migrations",
       `restore the memory of ${this.#nameOf(uuid)}`,
       async (connection) => {
         const definition = await withDomain(connection, uuid, (domain) => domain.definitionWithSecrets());
         const [path, xml] = [cString(file), cString(adapt(definition))];
-        await connection.int((c) => connection.libvirt.virDomainRestoreFlags(c, path, xml, RUNNING));
+        await connection.int((c) => connection.libvirt.virDomainRestoreFlags(c, path, xml, flags));
       },
+    );
+  }
+
+  /**
+   * virDomainManagedSave: ends the guest. libvirt keeps its memory, and resumes from it at the next start.
+   */
+  async save(uuid: string): Promise<void> {
+    await this.#scheduler.use(
+      "migrations",
+      `save the memory of ${this.#nameOf(uuid)}`,
+      (connection) =>
+        withDomain(
+          connection,
+          uuid,
+          (domain) => domain.call((libvirt, d) => libvirt.virDomainManagedSave(d, 0)),
+        ),
+    );
+  }
+
+  /** virDomainManagedSaveRemove */
+  async discardSave(uuid: string): Promise<void> {
+    await this.#scheduler.change(
+      "discard the saved memory of",
+      uuid,
+      (domain) => domain.call((libvirt, d) => libvirt.virDomainManagedSaveRemove(d, 0)),
     );
   }
 }

@@ -108,6 +108,7 @@ export class MemoryVms implements VmUseCases {
     hold: () => new DisposableStack(),
     checkStop: (uuid) => Promise.try(() => void this.#require(uuid, Runstate.running)),
     stop: (uuid, force) => this.shutdown(uuid, { force }),
+    suspend: () => Promise.reject(new Error("these VMs have no memory")),
     leaveOff: () => Promise.resolve(),
     checkStart: () => Promise.resolve([]),
     start: (uuid, options) => this.boot(uuid, options),

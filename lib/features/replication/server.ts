@@ -57,13 +57,15 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
       expectsDefinition: async (vm) => await (await replicator()).departures.expectsDefinition(vm),
       hasVm: async (reservation) => await (await replicator()).departures.hasVm(reservation),
     };
-    hooks.attachSteps.push(async (vm, xml, cannot) => {
+    hooks.attachSteps.push(async (vm, xml, cannot, mode) => {
+      if (mode?.staysPaused) return;
       // The cache may lack a new record, and a restored definition its mark.
       if (readMark(xml, "replicated") === undefined && !replications.cached.has(vm)) return;
       await (await replicator()).requireRightToStart(vm, cannot);
     });
     hooks.resumeChecks.push(async (vm, cannot) => {
-      if (replications.cached.get(vm)?.role === "superseded") {
+      const role = replications.cached.get(vm)?.role;
+      if (role === "superseded" || role === "promoting") {
         await (await replicator()).requireRightToStart(vm, cannot);
       }
     });

@@ -338,6 +338,10 @@ const SYMBOLS = {
   hasAutostartOnce: { name: "virDomainGetAutostartOnce", parameters: [], result: "void", optional: true },
   // int virDomainSetAutostart(virDomainPtr domain, int autostart);
   virDomainSetAutostart: { parameters: ["pointer", "i32"], result: "i32", nonblocking: true },
+  // int virDomainManagedSave(virDomainPtr dom, unsigned int flags);
+  virDomainManagedSave: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
+  // int virDomainManagedSaveRemove(virDomainPtr dom, unsigned int flags);
+  virDomainManagedSaveRemove: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainHasManagedSaveImage(virDomainPtr dom, unsigned int flags);
   virDomainHasManagedSaveImage: { parameters: ["pointer", "u32"], result: "i32", nonblocking: true },
   // int virDomainSnapshotListNames(virDomainPtr domain, char **names, int nameslen, unsigned int flags);

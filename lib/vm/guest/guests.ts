@@ -14,6 +14,8 @@ import { readCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
+import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
+import { delay } from "../../std/delay.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -61,6 +63,11 @@ export interface GuestsOptions extends StartPlanOptions {
 }
 
 const SIGNAL_VERBS = { reset: "reset", nmi: "interrupt", keys: "press keys in" } as const;
+const SAVE_POLL_MS = 200;
+
+function isBeingSaved({ state, reason }: { readonly state: number; readonly reason: number }): boolean {
+  return state === DomainState.paused && reason === PausedReason.save;
+}
 
 /** Starts, stops, pauses and resumes the guests of this host. */
 export class Guests {
@@ -127,6 +134,24 @@ export class Guests {
     if (force !== 0) return await this.#powerOff(uuid, force === 1, mode);
     const ask = async () => void (mode.isDryRun || await askToShutDown(this.#o, uuid));
     await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], ask, mode);
+  }
+
+  /** Ends a guest, and has libvirt keep its memory for the next start. */
+  async suspend(uuid: string, mode: Mode = {}): Promise<void> {
+    const { hypervisor, monitor, vms, work } = this.#o;
+    // libvirt goes on with a save that an earlier virtxd has asked for.
+    while (!mode.isDryRun && isBeingSaved(await hypervisor.state(uuid))) {
+      await delay(SAVE_POLL_MS, work.closing);
+    }
+    await this.#operate("VmShutdown", uuid, "suspend", [Runstate.running, Runstate.paused], async () => {
+      if (monitor.ioPauses.has(uuid)) {
+        throw new VirtxError(
+          "conflict",
+          msg`Cannot ${vms.what(uuid, "suspend")}: an I/O error has paused it`,
+        );
+      }
+      if (!mode.isDryRun) await hypervisor.snapshots.save(uuid);
+    }, mode);
   }
 
   /** See VmUseCases.signal. */

@@ -10,6 +10,8 @@ export interface Workflow<Result = void> {
   readonly verb: string;
   /** Stops the guest. If a change follows, a VM that is off needs no stop. */
   readonly stop?: StopOptions | undefined;
+  /** Instead of a stop: ends the guest, and keeps its memory, from which the next start resumes. */
+  readonly suspends?: boolean | undefined;
   readonly change?: WorkflowChange<Result> | undefined;
   /** Restarts the guest if the change has left something pending. */
   readonly restart?: StopOptions | undefined;

@@ -263,7 +263,11 @@ function keptHere({ autostartOnce, managedSave, snapshots, checkpoints }: KeptSt
  * model that libvirt recorded for "host-model" in a running guest. In the other modes a running guest needs
  * all that KVM offers here. An emulated processor comes from QEMU, whose versions are compared instead.
  */
-async function processorOf(hypervisor: Hypervisor, platform: Platform, live: boolean): Promise<string> {
+export async function processorOf(
+  hypervisor: Hypervisor,
+  platform: Platform,
+  live: boolean,
+): Promise<string> {
   const { cpu, cpuMode, domainType } = platform;
   if (cpuMode === "custom") return cpu;
   if (!live || domainType !== "kvm" || cpu === "") return "";

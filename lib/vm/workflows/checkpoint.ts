@@ -4,7 +4,12 @@ import type { OperationFailure } from "../operations/operation_record.ts";
 import type { Workflow } from "../interfaces/workflow.ts";
 
 export type Step =
-  | { readonly kind: "stop"; readonly options: StopOptions; readonly ifPending?: true }
+  | {
+    readonly kind: "stop";
+    readonly options: StopOptions;
+    readonly ifPending?: true;
+    readonly suspends?: true;
+  }
   | { readonly kind: "change" | "leave" }
   | { readonly kind: "start"; readonly options: VmBootOptions; readonly says?: string };
 
@@ -18,7 +23,7 @@ export interface Checkpoint {
   /** What is left to do, the present step first. */
   readonly steps: readonly Step[];
   /** The guest that the workflow has begun to stop, and when (UTC milliseconds). */
-  readonly stopped?: { readonly guest: number; readonly at: number };
+  readonly stopped?: { readonly guest: number; readonly at: number; readonly isSuspended?: boolean };
   /** See CheckedChange.before. */
   readonly before?: string | undefined;
   /** Set once the change is made. */
@@ -28,13 +33,16 @@ export interface Checkpoint {
 }
 
 export const PLAIN_START = { kind: "start", options: { cloud_init: [] } } as const satisfies Step;
+/** With these options, a version that ignores `suspends` rolls it back by a start, too. */
+const SUSPEND = { kind: "stop", options: { force: 1 }, suspends: true } as const satisfies Step;
 
 /** The checkpoint of a workflow that has not begun. */
 export function beginningOf<Result>(
-  { verb, by, stop, change, restart, start }: Workflow<Result>,
+  { verb, by, stop, suspends, change, restart, start }: Workflow<Result>,
 ): Checkpoint {
   const steps: Step[] = [];
-  if (stop) steps.push({ kind: "stop", options: stop });
+  if (suspends) steps.push(SUSPEND);
+  else if (stop) steps.push({ kind: "stop", options: stop });
   if (change) steps.push({ kind: "change" });
   if (restart) {
     steps.push({ kind: "stop", options: restart, ifPending: true }, {
@@ -42,7 +50,7 @@ export function beginningOf<Result>(
       says: "it was restarted for that",
     });
   } else if (start) steps.push({ kind: "start", options: start });
-  else if (stop && change) steps.push({ kind: "leave" });
+  else if ((stop || suspends) && change) steps.push({ kind: "leave" });
   return { format: 1, verb, by, isMove: change?.places === "elsewhere", steps };
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { StopOptions, VmBootOptions } from "../../model/vm.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import type { MessageLike } from "../../model/message.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
@@ -16,6 +17,8 @@ export interface WorkflowHost {
   checkStop(vm: string, force: StopOptions["force"]): Promise<void>;
   /** @param keepsWanted whether high availability still restarts the VM if this host is lost meanwhile */
   stop(vm: string, force: StopOptions["force"], keepsWanted: boolean): Promise<void>;
+  /** See Workflow.suspends. */
+  suspend(vm: string, mode?: Mode): Promise<void>;
   /** Records that a VM is meant to be off. */
   leaveOff(vm: string): Promise<void>;
   /** Checks a start that follows the other steps. Returns warnings. */

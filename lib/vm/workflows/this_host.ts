@@ -63,6 +63,7 @@ export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
       const stop = () => guests.shutdown(vm, { force });
       return keepsWanted ? stop() : desired.stop(vm, stop);
     },
+    suspend: (vm, mode) => guests.suspend(vm, mode),
     leaveOff: (vm) => desired.stop(vm, () => Promise.resolve()),
     async checkStart(vm, options, { xml, isKilled }) {
       // Nothing can be checked of a QEMU that hangs, and a restart by force is the way out of that.

@@ -76,6 +76,8 @@ export class WorkflowRun {
       );
       // A guest that was asked to shut down may still do so.
       const waiting: Step[] = step.options.force === 0 ? [{ kind: "stop", options: { force: 0 } }] : [];
+      // The same goes for one that is being saved.
+      if (step.suspends) waiting.push(step);
       this.#state = { ...this.#state, failure, steps: this.hasStopped ? [...waiting, PLAIN_START] : [] };
     }
     return this.#finish(outcome);
@@ -102,7 +104,7 @@ export class WorkflowRun {
   async #take(step: Step, change: () => Promise<unknown>): Promise<void> {
     switch (step.kind) {
       case "stop":
-        if (!step.ifPending || this.hasStopped || await this.#needsRestart()) await this.#stop(step.options);
+        if (!step.ifPending || this.hasStopped || await this.#needsRestart()) await this.#stop(step);
         else this.#state = { ...this.#state, steps: [step] };
         return;
       case "change": {
@@ -159,7 +161,8 @@ export class WorkflowRun {
     return true;
   }
 
-  async #stop({ force, force_after, deadline = SHUTDOWN_DEADLINE_S }: StopOptions): Promise<void> {
+  async #stop({ options, suspends }: Step & { readonly kind: "stop" }): Promise<void> {
+    const { force, force_after, deadline = SHUTDOWN_DEADLINE_S } = options;
     const { clock } = this.#host;
     const guest = this.#guest;
     const isAll = this.#state.steps.length === 1;
@@ -168,18 +171,21 @@ export class WorkflowRun {
     unlessCancelled(this.#control, this.#cannot);
     if (this.#isKeptOff && this.#state.steps[1]?.kind === "start") throw this.#calledOff();
     if (typeof guest === "number" && !isRepeated) {
-      this.#state = { ...this.#state, stopped: { guest, at: clock() } };
+      this.#state = { ...this.#state, stopped: { guest, at: clock(), ...suspends && { isSuspended: true } } };
       await this.#save();
     }
     this.#requireSameGuest();
     /** Returns false if the guest is in no state for it, and that is no reason to fail. */
     const stop = (force: StopOptions["force"]) =>
-      this.#host.stop(this.vm, force, !isAll).then(() => true, (error) => {
-        const isExcused = typeof this.#guest !== "number" ||
-          force === 0 && (isRepeated || force_after !== undefined);
-        if (error instanceof VirtxError && error.code === "wrong_state" && isExcused) return false;
-        throw error;
-      });
+      (suspends ? this.#host.suspend(this.vm) : this.#host.stop(this.vm, force, !isAll)).then(
+        () => true,
+        (error) => {
+          const isExcused = typeof this.#guest !== "number" ||
+            force === 0 && (isRepeated || force_after !== undefined);
+          if (error instanceof VirtxError && error.code === "wrong_state" && isExcused) return false;
+          throw error;
+        },
+      );
     const isAsked = await stop(force);
     if (force === 0) {
       const seconds = force_after ?? deadline;
@@ -235,11 +241,14 @@ export class WorkflowRun {
       try {
         const isStarted = await this.#startOnce(options, isRepeated);
         if (failure && isStarted) {
+          const outcome = this.#state.stopped?.isSuspended
+            ? msg`its guest was resumed`
+            : msg`it was started again`;
           this.#state = {
             ...this.#state,
             failure: {
               ...failure,
-              ...withFields("message", msg`${messageAt(failure, "message")}; it was started again`),
+              ...withFields("message", msg`${messageAt(failure, "message")}; ${outcome}`),
             },
           };
         }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { WorkflowPlan, WorkflowStep } from "../../model/api.gen.ts";
+import { DRY_RUN } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg, withListFields } from "../../model/message.ts";
 import { SHUTDOWN_DEADLINE_S, type StopOptions, type VmBootOptions } from "../../model/vm.ts";
@@ -29,8 +30,8 @@ export class Workflows implements WorkflowUseCases {
   }
 
   async run<Result>(vm: string, workflow: Workflow<Result>, control: WorkflowControl): Promise<Result> {
-    const { stop, change, restart, start } = workflow;
-    if (change && !stop && !restart && !start) return await change.run(control);
+    const { stop, suspends, change, restart, start } = workflow;
+    if (change && !stop && !suspends && !restart && !start) return await change.run(control);
     const run = new WorkflowRun(this.#host, vm, beginningOf(workflow), control);
     this.#runs.add(run);
     try {
@@ -99,12 +100,13 @@ export class Workflows implements WorkflowUseCases {
 
   async #check<Result>(
     vm: string,
-    { stop, change, restart, start }: Workflow<Result>,
+    { stop, suspends, change, restart, start }: Workflow<Result>,
   ): Promise<CheckedChange> {
     const host = this.#host;
     const stopping = !change || typeof host.guestOf(vm) === "number" ? stop ?? restart : undefined;
     // A guest that cannot be asked is stopped by force at once.
     if (stopping) await host.checkStop(vm, stopping.force || (stopping.force_after === undefined ? 0 : 1));
+    if (suspends) await host.suspend(vm, DRY_RUN);
     const checked = await change?.check?.() ?? {};
     const warnings = start && !change?.places
       ? await host.checkStart(vm, start, { xml: checked.xml, isKilled: stopping?.force === 2 })

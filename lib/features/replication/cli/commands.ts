@@ -19,6 +19,12 @@ const REMOTE_SETTINGS: readonly Flag[] = [
     summary: "Keep what it deletes or overwrites of its replicas for so long: 14d; 0: not at all",
   },
   {
+    name: "accept-memory",
+    value: "<yes|no>",
+    choices: ["yes", "no"],
+    summary: "Let it move guests here with their memory, by vm switchover --suspend",
+  },
+  {
     name: "pool",
     value: "<pool>",
     kind: "storage",
@@ -273,13 +279,15 @@ export const VM_COMMANDS: readonly Command[] = [
     path: ["vm", "switchover"],
     summary: "Move replicated VMs to their remote, and replicate them back",
     description:
-      "Each guest is shut down, and starts there with all of its data. VMs go in their start order. " +
+      "Each guest is shut down or suspended, and starts there with all of its data. VMs go in their start order. " +
       "The question and the result name what stays behind, such as snapshots, jobs and port forwards.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,
       { name: "force", short: "f", summary: "Stop the guests by force" },
       FORCE_AFTER_FLAG,
+      { name: "suspend", summary: "Move the guests with their memory; see remote update --accept-memory" },
+      { name: "no-replica", summary: "End the replication with the move; the disks here go to the trash" },
       { name: "allow-weaker-firewall", summary: "Also if the remote allows traffic that is blocked here" },
       YES_FLAG,
       ...WAIT_FLAGS,

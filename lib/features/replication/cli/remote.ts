@@ -95,6 +95,7 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
     record: (remote) => ({
       ...remote,
       host: hostName(remote.host),
+      acceptsmemory: remote.acceptsmemory ?? false,
       trashdays: remote.trashdays ?? 0,
       peertrashdays: remote.peertrashdays ?? null,
       downuntil: instantOrNull(remote.downuntil),
@@ -173,6 +174,7 @@ async function settingsOf(cluster: Cluster, input: Input): Promise<BodyOf<"PUT /
     quota: sizeOf(input.string("quota"), "--quota"),
     bitrate: bandwidth === undefined ? undefined : parseBitrate(bandwidth),
     trashdays: daysOf(input.string("trash"), "--trash"),
+    acceptsmemory: input.flag("accept-memory") ? input.string("accept-memory") === "yes" : undefined,
     pool: pool && (await findPool(cluster, pool, await poolsIfKnown(cluster, undefined, host))).name,
     host,
   };

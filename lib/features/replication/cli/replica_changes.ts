@@ -66,6 +66,8 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
     force: input.flag("force") ? 1 : 0,
     force_after: secondsOf(input, "force-after"),
     allow_weaker_firewall: input.flag("allow-weaker-firewall") || undefined,
+    suspend: input.flag("suspend") || undefined,
+    no_replica: input.flag("no-replica") || undefined,
   };
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
   // Scripts use --dry-run to list a selection, so only --check fails.
@@ -87,7 +89,13 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
   }
   if (isDryRun) return isCheck && refused.size > 0 ? ExitCode.refused : ExitCode.ok;
   if (vms.length > 0) {
-    await requireConsent(context, input, `Stop ${nameList(vms)} here, and start at the remote?`);
+    const [stop, start] = body.suspend ? ["Suspend", "resume"] : ["Stop", "start"];
+    const ending = body.no_replica ? "No replica stays here. " : "";
+    await requireConsent(
+      context,
+      input,
+      `${ending}${stop} ${nameList(vms)} here, and ${start} at the remote?`,
+    );
   }
   const changeOf = (vm: Named): Change => ({
     vm,

@@ -91,6 +91,22 @@ export function addProtocolOperations(
     });
   }
 
+  function withFrames<Query extends z.ZodObject>(
+    write: (
+      service: Replicator,
+      remote: Remote,
+      input: Input<Query, z.ZodType>,
+      body: Uint8Array,
+    ) => Promise<void>,
+  ): Parameters<typeof add<Query, z.ZodType>>[1] {
+    return async (service, remote, input, incoming) => {
+      const buffer = spareBuffers.pop()?.deref() ?? new Uint8Array(BODY_MAX_BYTES);
+      const body = await wholeBody(input, incoming, BODY_MAX_BYTES, buffer);
+      await incoming.once(() => write(service, remote, input, body));
+      spareBuffers.push(new WeakRef(buffer));
+    };
+  }
+
   add(
     {
       id: "RemoteRequestAsk",
@@ -177,19 +193,19 @@ export function addProtocolOperations(
       ),
   );
 
-  add({
-    id: "ReplicaWrite",
-    path: "/sessions/{uuid}/data",
-    summary: "Write to a replica's disk",
-    query: z.strictObject({ disk: protocol.DiskKey }),
-    hasBinaryBody: true,
-    answer: protocol.Done,
-  }, async ({ receiver }, remote, input, incoming) => {
-    const buffer = spareBuffers.pop()?.deref() ?? new Uint8Array(BODY_MAX_BYTES);
-    const body = await wholeBody(input, incoming, BODY_MAX_BYTES, buffer);
-    await incoming.once(() => receiver.write(remote, input.uuid, input.query.disk, body));
-    spareBuffers.push(new WeakRef(buffer));
-  });
+  add(
+    {
+      id: "ReplicaWrite",
+      path: "/sessions/{uuid}/data",
+      summary: "Write to a replica's disk",
+      query: z.strictObject({ disk: protocol.DiskKey }),
+      hasBinaryBody: true,
+      answer: protocol.Done,
+    },
+    withFrames(({ receiver }, remote, { uuid, query }, body) =>
+      receiver.write(remote, uuid, query.disk, body)
+    ),
+  );
 
   add({
     id: "ReplicaWriteState",
@@ -229,6 +245,22 @@ export function addProtocolOperations(
   }, ({ receiver }, remote, { uuid, body }) => receiver.commit(remote, uuid, body));
 
   add({
+    id: "ReplicaBeginMemory",
+    path: "/sessions/{uuid}/memory",
+    summary: "Announce the memory of a suspended guest",
+    request: protocol.MemoryBegin,
+    answer: protocol.Done,
+  }, ({ receiver }, remote, { uuid, body }) => receiver.beginMemory(remote, uuid, body.bytes));
+
+  add({
+    id: "ReplicaWriteMemory",
+    path: "/sessions/{uuid}/memory-data",
+    summary: "Send a part of that memory",
+    hasBinaryBody: true,
+    answer: protocol.Done,
+  }, withFrames(({ receiver }, remote, { uuid }, body) => receiver.writeMemory(remote, uuid, body)));
+
+  add({
     id: "ReplicaCheckTakeover",
     path: "/vms/{uuid}/check",
     summary: "Ask whether a switchover would work",
@@ -244,11 +276,14 @@ export function addProtocolOperations(
     answer: protocol.Outcome,
     isAudited: true,
   }, async ({ receiver, promotions }, remote, { uuid, body }) => {
-    const { vm, warnings } = await receiver.within(remote, uuid, async ({ record, point }) => {
-      if (point !== body.point) throw new VirtxError("conflict", "that is not the latest point");
-      return { vm: record.vm, warnings: await promotions.takeOver(record, body) };
+    const { vm, warnings } = await receiver.within(remote, uuid, async (open) => {
+      if (open.point !== body.point) throw new VirtxError("conflict", "that is not the latest point");
+      return { vm: open.record.vm, warnings: await promotions.takeOver(open, body) };
     }, true);
-    return { warnings, failure: body.starts ? await promotions.start(vm) : undefined };
+    return {
+      warnings,
+      failure: body.starts ? await promotions.start(vm, body.guest !== undefined) : undefined,
+    };
   });
 
   add({

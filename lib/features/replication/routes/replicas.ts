@@ -98,7 +98,8 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     id: "VmSwitchover",
     path: "/vms/{uuid}/switchover",
     summary: "Move a VM to its remote, and replicate it back",
-    description: "Stops the guest, sends the last changes, and starts it there. No data is lost. " +
+    description:
+      "Stops or suspends the guest, sends the last changes, and starts it there. No data is lost. " +
       "The Warning, also that of a dry run, names what stays behind.",
     body: { schema: api.SwitchoverOptions, optional: true, example: { force_after: 300 } },
     answers: done,

@@ -14,6 +14,7 @@ import { SOURCE_STATES } from "../model/source_state.ts";
 import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
 const TRASH_DAYS = "Days for which this cluster keeps what the remote deletes or overwrites of its replicas";
+const ACCEPTS_MEMORY = "Whether it may move guests here with their memory, which QEMU then has to parse";
 
 const RemoteSettings = z.strictObject({
   quota: int64("MiB that its replicas may take here; 0: unlimited").optional(),
@@ -22,6 +23,7 @@ const RemoteSettings = z.strictObject({
     "must be 0, or from 100 kbit/s to 1000 Gbit/s",
   ).optional(),
   trashdays: int32(`${TRASH_DAYS}; 0: not at all`, TRASH_DAYS_MAX).optional(),
+  acceptsmemory: flag(ACCEPTS_MEMORY).optional(),
   pool: FilePool.openapi({ description: "The pool for disks that its map does not name" }).optional(),
   host: Uuid.openapi({ description: "The host that serves it and keeps its replicas" }).optional(),
 });
@@ -83,6 +85,7 @@ export const RemoteList = z.object({
       pool: text("The pool for disks that its map does not name"),
       quota: int64("MiB; 0: unlimited"),
       bitrate: int64("Bits per second that may be sent to it; 0: unlimited").optional(),
+      acceptsmemory: flag(ACCEPTS_MEMORY).optional(),
       trashdays: int32(TRASH_DAYS).optional(),
       peertrashdays: int32(
         "The remote's own setting, for this cluster's replicas there. Missing unless it is online",
@@ -162,6 +165,8 @@ export const SwitchoverOptions = z.strictObject({
   force: z.int().min(0).max(1).openapi({ description: "1: stop the guest by force" }).optional(),
   force_after: int32("Stop it by force after so many seconds", 86_400, 1).optional(),
   allow_weaker_firewall: flag("Also if the remote would let traffic through that is blocked here").optional(),
+  suspend: flag("Move the guest with its memory, instead of shutting it down").optional(),
+  no_replica: flag("End the replication with the move. The disks here go to the trash").optional(),
 }).openapi("SwitchoverOptions");
 
 const PointChoice = Uuid.openapi({ description: "The point in time; by default the latest" }).optional();

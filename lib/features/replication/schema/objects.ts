@@ -68,6 +68,8 @@ const RemoteSchema = z.object({
   /** What all hosts together may send to it, in bit/s. Missing or 0 for no limit. */
   bitrate: z.int().min(0).optional(),
   pool: FilePool,
+  /** Whether this cluster's QEMU may load the memory of the remote's guests. */
+  acceptsMemory: z.boolean().optional(),
   /** See model/trash.ts. Missing or 0: it can destroy its replicas. */
   trashDays: z.int().min(0).optional(),
   /** The replicas that it has lately deleted for good, with the first few names and the time of the last. */
@@ -119,8 +121,16 @@ const ReplicationSchema = z.object({
   /** For a VM that has arrived from the remote: see omittedDevices. */
   omitted: z.array(z.string()).optional(),
   /** For the role `yielded`. A switchover adds its last point, and the state of the disks at that point. */
-  promise: z.object({ id: Uuid, host: Uuid, point: Uuid.optional(), stamp: z.string().optional() })
-    .optional(),
+  promise: z.object({
+    id: Uuid,
+    host: Uuid,
+    point: Uuid.optional(),
+    stamp: z.string().optional(),
+    isSuspended: z.boolean().optional(),
+    isFinal: z.boolean().optional(),
+  }).optional(),
+  /** After a final move: the record only stays until the former source has learned of the outcome. */
+  isEnding: z.boolean().optional(),
   /** For the role `promoting`: all that was decided. */
   promotion: z.object({
     point: Uuid,
@@ -130,6 +140,8 @@ const ReplicationSchema = z.object({
     paths: z.record(z.string(), z.string()),
     isSwitchover: z.boolean(),
     starts: z.boolean(),
+    hasMemory: z.boolean().optional(),
+    isFinal: z.boolean().optional(),
   }).optional(),
 });
 export type Replication = z.DataOf<typeof ReplicationSchema>;

@@ -128,7 +128,23 @@ export const Committed = z.object({ point: Uuid, obstacle: z.string(), losses: L
 
 /** Whether the remote must refuse if its firewall would be weaker. */
 const KeepsFirewall = z.boolean().optional();
+const CpuWord = z.string().regex(/^[\w.+-]{1,64}$/);
+/** See RuntimeFacts. It is all that a remote may say about the hardware of a guest that it has suspended. */
+const SuspendedGuest = z.object({
+  cpu: z.object({
+    model: CpuWord,
+    vendor: CpuWord.optional(),
+    added: z.array(CpuWord).max(1_024),
+    removed: z.array(CpuWord).max(1_024),
+  }).optional(),
+  hasSeed: z.boolean(),
+  memoryBases: z.array(z.string().regex(/^(0x[0-9a-f]{1,16})?$/)).max(256),
+});
+/** The length of QEMU's stream. */
+export const MemoryBegin = z.object({ bytes: z.int().min(1) }).openapi("ReplicaMemoryBegin");
+
 export const TakeoverCheck = z.object({
+  guest: SuspendedGuest.optional(),
   generation: Generation,
   keepsFirewall: KeepsFirewall,
   /** The definition and the settings that the next cycle will bring. */
@@ -158,9 +174,15 @@ export const LastCycleAnswer = z.object({ isDone: z.boolean(), failure: z.string
   "ReplicaLastCycleAnswer",
 );
 
-export const Takeover = z.object({ point: Uuid, starts: z.boolean(), keepsFirewall: KeepsFirewall }).openapi(
-  "ReplicaTakeover",
-);
+export const Takeover = z.object({
+  point: Uuid,
+  starts: z.boolean(),
+  keepsFirewall: KeepsFirewall,
+  /** Set if the session has got the guest's memory. Without `starts`, the guest then stays paused. */
+  guest: SuspendedGuest.optional(),
+  /** Whether the replication ends with the move. */
+  isFinal: z.boolean().optional(),
+}).openapi("ReplicaTakeover");
 export const Outcome = z.object({
   warnings: z.array(z.string()),
   /** Only from a check. A takeover has them among its warnings. */

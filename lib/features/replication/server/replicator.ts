@@ -18,7 +18,7 @@ import { setFence } from "./remotes/fences.ts";
 import { QUESTION_MS, Remotes } from "./remotes/remotes.ts";
 import type { Site } from "./common/site.ts";
 import { failBack } from "./source/demotion.ts";
-import { enrol, unawareHosts, withdraw } from "./source/enrolment.ts";
+import { endAfterMove, enrol, unawareHosts, withdraw } from "./source/enrolment.ts";
 import { requireRightToStart } from "./source/guard.ts";
 import { Handovers } from "./source/handovers.ts";
 import { Selections } from "./source/selections.ts";
@@ -74,6 +74,7 @@ export class Replicator implements AsyncDisposable {
   #greetedAt = -Infinity;
   /** Outdated VMs and twins whose guests are being paused. */
   readonly #pausing = new Set<string>();
+  readonly #ending = new Set<string>();
   /** Why the unfinished work on a VM has failed last. */
   readonly #failures = new Map<string, Message>();
 
@@ -155,11 +156,12 @@ export class Replicator implements AsyncDisposable {
     const { monitor, work } = this.site;
     if (work.isClosing) return;
     const own = this.#own();
-    this.senders.runDue(own.filter(({ vm, role }) => role === "source" && monitor.domain(vm) !== undefined));
+    const sources = own.filter(({ role, isEnding }) => role === "source" && !isEnding);
+    this.senders.runDue(sources.filter(({ vm }) => monitor.domain(vm) !== undefined));
     for (const record of own) this.#attend(record);
     const remotes = [...this.site.remotes.cached.values()];
     this.#expireDiscarded(own, remotes);
-    this.#stateReports.follow(own.filter(({ role }) => role === "source"));
+    this.#stateReports.follow(sources);
     this.#names.follow(own);
     this.sourceStates.follow(own);
     this.receiver.endIdleSessions();
@@ -313,7 +315,12 @@ export class Replicator implements AsyncDisposable {
     );
   }
 
-  #attend({ vm, role }: Replication): void {
+  #attend({ vm, role, isEnding }: Replication): void {
+    if (isEnding && !this.#ending.has(vm)) {
+      this.#ending.add(vm);
+      const end = (): Promise<void> => endAfterMove(this.site, this.remotes, this.senders, vm);
+      inBackground(this.#reporting(vm, end).finally(() => this.#ending.delete(vm)));
+    }
     if (role === "yielded" && !this.senders.isBusy(vm)) {
       inBackground(this.#reporting(vm, () => this.senders.exclusively(vm, () => this.handovers.settle(vm))));
     }

@@ -23,6 +23,7 @@ import { advised } from "../../../page/parts/advice.tsx";
 interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota" | "bitrate"> {
   readonly peer?: { readonly address: string };
   readonly trashDays?: number;
+  readonly acceptsMemory?: boolean;
   readonly selections?: Remote["selections"];
 }
 
@@ -218,6 +219,7 @@ async function edit({ name }: Remote): Promise<void> {
       bandwidth: old.bitrate ? formatBitrate(old.bitrate) : "",
       pool: old.pool,
       trashdays: String(old.trashDays ?? ""),
+      acceptsmemory: old.acceptsMemory ?? false,
       address: old.address,
       host: old.host,
     },
@@ -233,8 +235,11 @@ async function edit({ name }: Remote): Promise<void> {
         hint: "For all VMs that are sent to it, such as 20Mbit",
       },
       TRASH,
+      { key: "acceptsmemory", label: "Let it move guests here with their memory" },
     ],
-    plan({ quota, bandwidth: typed, pool, address, host, trashdays: days }) {
+    plan({ quota, bandwidth: typed, pool, address, host, trashdays: days, ...chosen }) {
+      // Older hosts refuse the field.
+      const acceptsmemory = chosen.acceptsmemory === !!old.acceptsMemory ? undefined : chosen.acceptsmemory;
       const trashdays = countIn({ trashdays: days }, "trashdays", old.trashDays && 0);
       const bandwidth = typed || (old.bitrate ? "0" : undefined);
       const bitrate = parsed({ bandwidth: bandwidth ?? "0" }, "bandwidth", parseBitrate);
@@ -242,7 +247,7 @@ async function edit({ name }: Remote): Promise<void> {
       return {
         call: call(
           "PUT /remotes/{name}",
-          { name, body: { ...body, trashdays, ...bandwidth && { bitrate } } },
+          { name, body: { ...body, trashdays, acceptsmemory, ...bandwidth && { bitrate } } },
           etag,
         ),
         words: [
@@ -250,8 +255,11 @@ async function edit({ name }: Remote): Promise<void> {
           "update",
           name,
           ...flags({ ...body, bandwidth, quota: quota || "0", trash: daysFlag(trashdays) }),
+          ...acceptsmemory === undefined ? [] : ["--accept-memory", acceptsmemory ? "yes" : "no"],
         ],
         effects: [
+          acceptsmemory &&
+          `QEMU in this cluster then loads data that ${name} has made. Only allow that if you trust it.`,
           host !== old.host && `${name} has to be told the address of that host.`,
           trashdays !== undefined && trashdays < (old.trashDays ?? 0) &&
           "What is older in its trash is deleted permanently.",

@@ -2,6 +2,7 @@
 import { age } from "../../../cli/output/human.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import { poolPath } from "../../../client/pool_path.ts";
+import type { BodyOf } from "../../../client/routes.ts";
 import type { Replica } from "../../../model/api.gen.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readObject } from "../../../page/live/calls.ts";
@@ -27,7 +28,13 @@ const NETWORKS = {
   isAdvanced: true,
 } as const;
 
-export const FORCE = { key: "force", label: "Stop by force" } as const;
+export const STOP = {
+  key: "stop",
+  label: "Running guests",
+  options: [["", "Shut down"], ["force", "Stop by force"], ["suspend", "Move with their memory"]],
+} as const;
+export const FINAL = { key: "final", label: "Keep no replica here" } as const;
+export const FINAL_EFFECT = "The replication ends, and the disks here go to the trash.";
 export const WEAKER = { key: "weaker", label: "Allow a weaker firewall at the remote" } as const;
 export const PROOF = {
   key: "proof",
@@ -171,23 +178,52 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
   });
 }
 
+interface SwitchoverValues {
+  readonly stop: string;
+  readonly weaker: boolean;
+  readonly final: boolean;
+}
+
+/** Older hosts refuse the fields that are left out. */
+export function switchoverBody(
+  { stop, weaker, final }: SwitchoverValues,
+): BodyOf<"POST /vms/{uuid}/switchover"> {
+  return {
+    force: Number(stop === "force"),
+    allow_weaker_firewall: weaker || undefined,
+    suspend: stop === "suspend" || undefined,
+    no_replica: final || undefined,
+  };
+}
+
+export function switchoverFlags({ stop, weaker, final }: SwitchoverValues): ReturnType<typeof flags> {
+  return flags({
+    force: stop === "force",
+    suspend: stop === "suspend",
+    "no-replica": final,
+    "allow-weaker-firewall": weaker,
+    yes: true,
+  });
+}
+
+export function stopText(stop: string): string {
+  return stop === "suspend" ? "is suspended" : stop === "force" ? "is powered off" : "shuts down";
+}
+
 export function switchOver({ uuid, name, remote }: Replica): void {
   showForm({
     title: `Switch ${name} over to ${remote}?`,
     action: "Switch over",
-    initial: { force: false, weaker: false },
-    fields: () => [FORCE, WEAKER],
-    plan: ({ force, weaker }) => ({
-      call: call("POST /vms/{uuid}/switchover", {
-        uuid,
-        body: { force: Number(force), allow_weaker_firewall: weaker || undefined },
-      }),
-      words: ["vm", "switchover", name, ...flags({ force, "allow-weaker-firewall": weaker, yes: true })],
+    initial: { stop: "", weaker: false, final: false },
+    fields: () => [STOP, WEAKER, FINAL],
+    plan: (values) => ({
+      call: call("POST /vms/{uuid}/switchover", { uuid, body: switchoverBody(values) }),
+      words: ["vm", "switchover", name, ...switchoverFlags(values)],
       effects: [
-        `${name} ${
-          force ? "is powered off" : "shuts down"
-        } here, and starts at ${remote} with all that is on its disks.`,
-        "This cluster keeps its replica from then on.",
+        values.stop === "suspend"
+          ? `${name} is paused while its memory is sent, and goes on at ${remote}.`
+          : `${name} ${stopText(values.stop)} here, and starts at ${remote} with all that is on its disks.`,
+        values.final ? FINAL_EFFECT : "This cluster keeps its replica from then on.",
       ],
       done: `${name} is now at ${remote}.`,
     }),

@@ -6,7 +6,16 @@ import { ask } from "../../../page/live/api.ts";
 import { type Call, call } from "../../../page/live/calls.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
-import { FORCE, PROOF, WEAKER } from "./replica_forms.tsx";
+import {
+  FINAL,
+  FINAL_EFFECT,
+  PROOF,
+  STOP,
+  stopText,
+  switchoverBody,
+  switchoverFlags,
+  WEAKER,
+} from "./replica_forms.tsx";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
 import { groupedWarnings } from "../../../cli/output/grouped_warnings.ts";
 
@@ -60,21 +69,22 @@ export async function switchAllOver({ name: remote }: Remote): Promise<void> {
     title: `Switch all VMs over to ${remote}?`,
     action: "Switch over",
     confirmWith: remote,
-    initial: { force: false, weaker: false },
-    fields: () => [FORCE, WEAKER],
-    plan({ force, weaker }) {
-      const body = { force: Number(force), allow_weaker_firewall: weaker || undefined };
+    initial: { stop: "", weaker: false, final: false },
+    fields: () => [STOP, WEAKER, FINAL],
+    plan(values) {
+      const body = switchoverBody(values);
       return {
         call: inOrder(vms, "POST /vms/{uuid}/switchover", () => body),
         words: [
           "vm",
           "switchover",
           ...vms.map(({ name }) => name),
-          ...flags({ force, "allow-weaker-firewall": weaker, yes: true }),
+          ...switchoverFlags(values),
         ],
         effects: [
           `This moves ${counted(vms.length, "VM")} to ${remote}, in start order.`,
-          `Each guest ${force ? "is powered off" : "shuts down"} here first.`,
+          `Each guest ${stopText(values.stop)} here first.`,
+          values.final && FINAL_EFFECT,
           ...lossesOf(vms),
           MAY_CLOSE,
         ],

@@ -56,7 +56,7 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
     await sites.until(1, "web", ({ synced }) => synced > 0);
     await a.page.getByText("OK", { exact: true }).waitFor();
     await a.look("replicas");
-    await a.does("Switch over web", { "Stop by force": true }, "switchover");
+    await a.does("Switch over web", { "Running guests": "Stop by force" }, "switchover");
     vm.at = 2;
     await vm.check("after the switchover");
     await sites.sync(vm);
@@ -105,7 +105,7 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
     assert.equal((await sites.replica(1, "db"))?.order, 1);
     await a.press("Switch all over b");
     await confirms(a, "b");
-    await a.submit({ "Stop by force": true }, "switch-all");
+    await a.submit({ "Running guests": "Stop by force" }, "switch-all");
     assert.deepEqual([await sites.running(db), await sites.running(vm)], [[2], [2]]);
   });
 

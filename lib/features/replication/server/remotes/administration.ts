@@ -10,7 +10,7 @@ import { byName } from "../../../../std/by_name.ts";
 import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { receives } from "../../model/roles.ts";
-import { CONFIRMATION_MS } from "../../model/settings.ts";
+import { CONFIRMATION_MS, LINKED_SERVERS_CAPABILITY } from "../../model/settings.ts";
 import { TRASH_CAPABILITY } from "../../model/trash.ts";
 import { msg, withFields } from "../../../../model/message.ts";
 import type * as api from "../../schema/api.ts";
@@ -31,7 +31,7 @@ const GLANCE_MS = 4_000;
 
 type Settings = Pick<
   z.DataOf<typeof api.RemoteUpdateOptions>,
-  "quota" | "bitrate" | "trashdays" | "pool" | "host"
+  "quota" | "bitrate" | "trashdays" | "acceptsmemory" | "pool" | "host"
 >;
 
 /** Pairs this cluster with others, and changes and ends those pairings. */
@@ -70,6 +70,7 @@ export class RemoteAdministration {
         pool,
         quota,
         bitrate: remote.bitrate ?? 0,
+        acceptsmemory: remote.acceptsMemory ?? false,
         trashdays: remote.trashDays ?? 0,
         peertrashdays: answer?.greeting && (answer.greeting.trashDays ?? 0),
         sending: own.length - receiving,
@@ -234,7 +235,7 @@ export class RemoteAdministration {
     name: string,
     id: string,
     old: Remote | undefined,
-    { quota, bitrate, trashdays, pool, host }: Settings,
+    { quota, bitrate, trashdays, acceptsmemory, pool, host }: Settings,
   ): Remote {
     const { hostUuid, inventory, cluster } = this.#site;
     if (!LABEL.test(name)) throw new VirtxError("invalid", `The name of a remote ${LABEL_RULE}`);
@@ -246,6 +247,7 @@ export class RemoteAdministration {
     }
     if (bitrate) this.#requireUpgradedHosts("remote_bandwidth", "bandwidth");
     if (trashdays) this.#requireUpgradedHosts(TRASH_CAPABILITY, "trash");
+    if (acceptsmemory) this.#requireUpgradedHosts(LINKED_SERVERS_CAPABILITY, "--accept-memory");
     const remote = {
       ...old,
       name,
@@ -254,6 +256,7 @@ export class RemoteAdministration {
       quota: quota ?? old?.quota ?? 0,
       bitrate: (bitrate ?? old?.bitrate) || undefined,
       trashDays: (trashdays ?? old?.trashDays) || undefined,
+      acceptsMemory: (acceptsmemory ?? old?.acceptsMemory) || undefined,
       pool: pool ?? old?.pool ?? SHARED_ROOT,
     };
     if (pool !== undefined && remote.host === hostUuid && !filePools(this.#site).includes(pool)) {

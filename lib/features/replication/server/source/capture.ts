@@ -92,6 +92,8 @@ export interface CaptureRequest {
   readonly partial: readonly string[];
   /** The stamp of stopped disks that the replica is known to equal. */
   readonly knownStamp: string | undefined;
+  /** Whether the guest's memory is sent too, so that its disks need not be complete without it. */
+  readonly isSuspended?: boolean | undefined;
   /** Called before whole disks are compared. May throw to put that off. */
   readonly beforeComparison: () => void;
   /** Gets the open files. */
@@ -210,8 +212,8 @@ class Capturing {
 
   async ofStopped(): Promise<Capture> {
     const { hypervisor, storage } = this.#site;
-    const { vm, disks, bases, knownStamp } = this.#request;
-    if ((await hypervisor.kept(vm)).managedSave) {
+    const { vm, disks, bases, knownStamp, isSuspended } = this.#request;
+    if (!isSuspended && (await hypervisor.kept(vm)).managedSave) {
       throw new VirtxError("conflict", "it has a managed save image, so its disks are not complete");
     }
     const instant = await this.#instant(performance.now());

@@ -24,6 +24,8 @@ export interface CycleOptions {
   /** Instead of the setting. */
   readonly keep?: number | undefined;
   readonly verify?: VerifyStep | undefined;
+  /** See CaptureRequest. */
+  readonly isSuspended?: boolean | undefined;
   readonly onVerification: (state: Verification) => void;
   readonly onScanned: TransferOptions["onProgress"];
   readonly beforeComparison: () => void;
@@ -50,9 +52,10 @@ export async function runCycle(
   site: Site,
   remotes: Remotes,
   record: Replication,
-  { signal, previous, keep, verify, onVerification, onScanned, beforeComparison, onProgress, onWritten }:
-    CycleOptions,
+  options: CycleOptions,
 ): Promise<CycleResult> {
+  const { signal, previous, keep, verify, isSuspended } = options;
+  const { onVerification, onScanned, beforeComparison, onProgress, onWritten } = options;
   const { hypervisor, vms, clock, fault } = site;
   const { vm, generation, settings } = record;
   await requireNoAutostart(site, vm);
@@ -105,6 +108,7 @@ export async function runCycle(
       bases,
       partial,
       knownStamp,
+      isSuspended,
       beforeComparison,
       held,
       signal,

@@ -25,7 +25,8 @@ import { quoteIfNeeded } from "../../../../std/quote.ts";
 /**
  * After a switchover, the disks equal the remote's first checkpoint, and become the first point. After a
  * promotion they have diverged: they go to the trash, and a copy saves most of the first transfer.
- * May be repeated. Fault points: `demotion.` and `seeded`, `deleted`.
+ * After a final move, they only go to the trash. May be repeated. Fault points: `demotion.` and `seeded`,
+ * `deleted`.
  * @param generation the remote's
  * @returns a warning
  */
@@ -39,6 +40,7 @@ export async function demote(
   const { vm, name } = record;
   const store = new ReplicaStore(site, vm);
   const point = record.role === "yielded" ? record.promise?.point : undefined;
+  const { isFinal, isSuspended } = point === undefined ? {} : record.promise ?? {};
   const warnings: MessageLike[] = [];
   let bitmaps: readonly string[] = [];
   await reserveDeparted(site, record);
@@ -47,7 +49,8 @@ export async function demote(
     bitmaps = Object.keys(readTracking(xml)?.checkpoints ?? {}).map(bitmapOf);
     await recordDevices(site, record, xml, point);
     await store.remove();
-    const isMoved = await seed(site, store, record, point, remote).catch(async (error) => {
+    if (isSuspended && (await hypervisor.kept(vm)).managedSave) await hypervisor.snapshots.discardSave(vm);
+    const isMoved = !isFinal && await seed(site, store, record, point, remote).catch(async (error) => {
       if (!(error instanceof VirtxError) || !["storage", "conflict"].includes(error.kind)) throw error;
       await store.remove();
       warnings.push(msg`its disks are sent here in full: ${error.detail}`);
@@ -72,8 +75,8 @@ export async function demote(
     losses: undefined,
     omitted: undefined,
   } as const;
-  await replaceRecord(site, record, replica);
-  log.info("a VM has become a replica", { vm, name, generation });
+  await replaceRecord(site, record, isFinal ? undefined : replica);
+  log.info(isFinal ? "a VM has moved to a remote" : "a VM has become a replica", { vm, name, generation });
   return allWarnings(warnings);
 }
 
@@ -134,7 +137,7 @@ async function recordDevices(
  * Unmanaged disks go too: an outdated file at such a path could be attached again, and would be in the way
  * when the disk returns. Their unsent data does not expire, nor do snapshots: nobody has deleted them.
  */
-function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
+export function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
   const written = allDisks(parseDomainXml(xml).def).filter(isWritten);
   const alsoDisks = written.filter((disk) => !ownsStorage(disk) && problemOf(xml, disk.path) === undefined)
     .map(({ path }) => path);

@@ -68,9 +68,11 @@ export async function enrol(
       await replications.change(
         vm,
         (now) =>
-          now && mode.keepsSettings
-            ? now
-            : { ...now ?? record, settings: withChange((now ?? record).settings, given) },
+          now && mode.keepsSettings ? now : {
+            ...now ?? record,
+            isEnding: undefined,
+            settings: withChange((now ?? record).settings, given),
+          },
         mode,
       );
     }, mode);
@@ -200,6 +202,21 @@ export async function withdraw(
     });
     return warning;
   });
+}
+
+/** Ends the replication of a VM that has made its final move here, once its former source knows of that. */
+export async function endAfterMove(
+  site: Site,
+  remotes: Remotes,
+  senders: Senders,
+  vm: string,
+): Promise<void> {
+  const record = await site.replications.of(vm);
+  if (!record?.isEnding) return;
+  const { role } = await remotes.consult(record);
+  if (role === "none") await withdraw(site, remotes, senders, vm, false);
+  // The former source has kept its VM or a replica after all, and needs this record for that.
+  else if (role !== "yielded") await replaceRecord(site, record, { isEnding: undefined });
 }
 
 async function discardReplica(remotes: Remotes, { vm, remote, generation }: Replication): Promise<undefined> {

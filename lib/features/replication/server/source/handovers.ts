@@ -1,4 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { unlessDefect } from "../../../../diagnostics/defect.ts";
+import type { RuntimeFacts } from "../../../../domain_xml/copies/guest_hardware.ts";
+import { Runstate } from "../../../../model/enums.ts";
+import { alsoAbortedBy } from "../../../../std/notices.ts";
+import { toMiB } from "../../../../storage/drivers/driver.ts";
 import { OFF } from "../../../../model/cluster/desired_state.ts";
 import { DRY_RUN, type Mode } from "../../../../model/dry_run.ts";
 import { errorDetail, VirtxError } from "../../../../model/error.ts";
@@ -16,18 +21,30 @@ import type { Replication } from "../../schema/objects.ts";
 import { Outcome, type Takeover } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { requireUpgradedRemote } from "../common/upgrades.ts";
+import { requireLinkedServers, requireUpgradedRemote } from "../common/upgrades.ts";
 import { sentDefinition } from "../common/source_facts.ts";
 import { demote } from "./demotion.ts";
 import { sourceDisks, stampOf } from "./disks.ts";
 import type { Senders } from "./senders.ts";
+import { checkSuspension, openSavedMemory } from "./suspension.ts";
+import { Transfer } from "./transfer.ts";
 import { checkUncomparedFirewall } from "./uncompared_firewall.ts";
 import { reportOf, uncheckedLosses } from "./report.ts";
 import { boundedLosses } from "../../schema/losses.ts";
 
 type Options = z.DataOf<typeof SwitchoverOptions>;
 
+interface Checked extends z.DataOf<typeof Outcome> {
+  /** The warnings that the takeover does not repeat. */
+  readonly doubts: readonly string[];
+  readonly effects: readonly Effect[];
+  /** Set if the guest is suspended. */
+  readonly guest: RuntimeFacts | undefined;
+}
+
 const VERB = "switch over";
+/** How long the remote may take to load a guest's memory. */
+const LOAD_MS = 3_600_000;
 
 /** Gives VMs of this host to their remotes. Fault points: `switchover.` and `yielded`, `taken`. */
 export class Handovers {
@@ -47,8 +64,11 @@ export class Handovers {
   async check(vm: string, options: Options): Promise<readonly string[]> {
     const { useCases, vms } = this.#site;
     vms.find(vm, VERB);
-    const { losses = [], warnings, doubts } = await this.#explained(vm, () => this.#checkRemote(vm, options));
-    await useCases.workflows.plan(vm, this.#workflow(options, () => Promise.resolve()));
+    const { losses = [], warnings, doubts, guest } = await this.#explained(
+      vm,
+      () => this.#checkRemote(vm, options),
+    );
+    await useCases.workflows.plan(vm, this.#workflow(options, guest, () => Promise.resolve()));
     const delay = await this.#isVerified(vm) ? [] : ["its replica is verified first, which reads all data"];
     return [...boundedLosses(losses), ...warnings, ...doubts, ...delay];
   }
@@ -63,7 +83,8 @@ export class Handovers {
     const senders = this.#senders;
     vms.find(vm, VERB);
     runs.requireNone(vm, vms.what(vm, VERB));
-    const effects = await this.#explained(vm, async () => {
+    const { effects, guest } = await this.#explained(vm, async () => {
+      await this.#checkModes(vm, options);
       senders.interrupt(vm);
       // Most changes are sent, and the earlier points merged, while the guest still runs.
       await senders.exclusively(vm, async () => {
@@ -76,10 +97,15 @@ export class Handovers {
       }, control.signal);
       const checked = await this.#checkRemote(vm, options);
       for (const doubt of checked.doubts) control.warn(doubt);
-      return checked.effects;
+      return checked;
     });
-    const starts = !OFF.includes(vms.find(vm, VERB).runstate);
-    const terms = { starts, keepsFirewall: !options.allow_weaker_firewall };
+    const { runstate } = vms.find(vm, VERB);
+    const terms = {
+      starts: guest ? runstate !== Runstate.paused : !OFF.includes(runstate),
+      keepsFirewall: !options.allow_weaker_firewall,
+      guest,
+      isFinal: options.no_replica || undefined,
+    };
     using held = new DisposableStack();
     const handOver = async (): Promise<void> => {
       this.#controls.set(vm, control);
@@ -88,10 +114,13 @@ export class Handovers {
       await this.#explained(vm, () => senders.exclusively(vm, () => this.#handOver(vm, terms, control)));
       reportEffects(effects);
     };
-    await useCases.workflows.run(vm, this.#workflow(options, handOver), control);
+    await useCases.workflows.run(vm, this.#workflow(options, guest, handOver), control);
     await senders.exclusively(vm, () => this.settle(vm)).catch((error) => {
       if (!(error instanceof VirtxError)) throw error;
-      control.warn(msg`the direction is not reversed yet: ${errorDetail(error)}`);
+      const undone = options.no_replica
+        ? msg`the VM is not deleted here`
+        : msg`the direction is not reversed`;
+      control.warn(msg`${undone} yet: ${errorDetail(error)}`);
     });
   }
 
@@ -139,10 +168,17 @@ export class Handovers {
       if (warning) this.#controls.get(vm)?.warn(warning);
       return;
     }
-    await replaceRecord(site, record, {
+    const isSettled = await replaceRecord(site, record, {
       role: outcome === "resume" ? "source" : "superseded",
       promise: undefined,
     });
+    // A switchover that is still under way resumes the guest itself.
+    if (isSettled && outcome === "resume" && record.promise?.isSuspended && !this.#controls.has(vm)) {
+      if (!(await site.hypervisor.kept(vm)).managedSave) return;
+      await site.useCases.boot(vm, { cloud_init: [] }).catch(
+        unlessDefect(site.log, "cannot resume a guest", { vm }),
+      );
+    }
   }
 
   /** 0.4.0 could leave a replica wrong for good, and a switchover would make that the VM. */
@@ -163,12 +199,27 @@ export class Handovers {
     control: WorkflowControl,
   ): Promise<void> {
     const site = this.#site;
-    const { point, session, stamp } = await this.#senders.sync(vm, { control, keep: 0 });
+    const isSuspended = terms.guest && true;
+    using memory = isSuspended && await openSavedMemory(site, vm);
+    const { point, session, stamp } = await this.#senders.sync(vm, { control, keep: 0, isSuspended });
     const record = await this.#senders.source(vm);
     const link = await this.#remotes.link(record.remote);
-    const promise = { id: crypto.randomUUID(), host: site.hostUuid, point, stamp };
+    if (memory) {
+      await new Transfer({
+        link,
+        session,
+        bandwidth: record.settings.bandwidth,
+        signal: alsoAbortedBy(control.signal, site.work.closing),
+        onProgress: (done, total) =>
+          control.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 })),
+        onWritten: () => {},
+      }).sendMemory(memory);
+    }
+    const { isFinal } = terms;
+    const promise = { id: crypto.randomUUID(), host: site.hostUuid, point, stamp, isSuspended, isFinal };
     await site.work.onStorage(vm, VERB, async () => {
-      const isYielded = await this.#isAsHandedOver({ ...record, promise }) &&
+      const isAsSent = !memory || (await site.hypervisor.kept(vm)).managedSave;
+      const isYielded = isAsSent && await this.#isAsHandedOver({ ...record, promise }) &&
         await replaceRecord(site, record, { role: "yielded", promise });
       if (!isYielded) throw new VirtxError("conflict", "it was started or changed meanwhile");
     });
@@ -178,6 +229,7 @@ export class Handovers {
         `/sessions/${session}/takeover`,
         { point, ...terms },
         Outcome,
+        memory && { timeoutMs: LOAD_MS },
       );
       for (const warning of warnings) control.warn(warning);
       if (failure) control.leftUndone(new VirtxError("conflict", `the remote has the VM, but: ${failure}`));
@@ -197,14 +249,22 @@ export class Handovers {
     await site.fault?.("switchover.taken");
   }
 
-  /** `doubts` are the warnings that the takeover does not repeat. */
-  async #checkRemote(
-    vm: string,
-    options: Options,
-  ): Promise<
-    z.DataOf<typeof Outcome> & { readonly doubts: readonly string[]; readonly effects: readonly Effect[] }
-  > {
+  /** Returns the guest that is to be suspended. A VM that is off moves as it is. */
+  async #checkModes(vm: string, options: Options): Promise<RuntimeFacts | undefined> {
+    const { suspend, no_replica, force, force_after } = options;
+    if (!suspend && !no_replica) return undefined;
+    if (suspend && (force || force_after)) {
+      throw new VirtxError("invalid", "a guest that is suspended is not stopped by force");
+    }
+    const { remote } = await this.#senders.source(vm);
+    await requireLinkedServers(this.#remotes, remote, suspend ? "--suspend" : "--no-replica");
+    const hasGuest = !OFF.includes(this.#site.vms.find(vm, VERB).runstate);
+    return suspend && hasGuest ? await checkSuspension(this.#site, vm) : undefined;
+  }
+
+  async #checkRemote(vm: string, options: Options): Promise<Checked> {
     const site = this.#site;
+    const guest = await this.#checkModes(vm, options);
     const { remote, generation, settings } = await this.#senders.source(vm);
     const link = await this.#remotes.link(remote);
     const xml = await sentDefinition(site, vm, await site.hypervisor.definition(vm));
@@ -213,7 +273,7 @@ export class Handovers {
     const reported = await reportOf(site, vm, "fresh");
     const outcome = await link.call(
       `/vms/${vm}/check`,
-      { generation, settings, xml, keepsFirewall, reported },
+      { generation, settings, xml, keepsFirewall, reported, guest },
       Outcome,
     );
     const doubts = outcome.comparesFirewalls
@@ -223,11 +283,13 @@ export class Handovers {
     return {
       ...outcome,
       effects,
+      guest,
       doubts: outcome.losses ? doubts : [...doubts, ...uncheckedLosses(reported)],
     };
   }
 
-  #workflow({ force, force_after }: Options, run: () => Promise<void>): Workflow {
+  #workflow({ force, force_after }: Options, guest: Checked["guest"], run: () => Promise<void>): Workflow {
+    if (guest) return { verb: VERB, suspends: true, change: { run } };
     return { verb: VERB, stop: { force: force ? 1 : 0, force_after }, change: { run } };
   }
 

@@ -66,6 +66,7 @@ export interface SyncOptions {
   readonly control?: OperationControl | undefined;
   readonly keep?: number;
   readonly verify?: VerifyStep | undefined;
+  readonly isSuspended?: boolean | undefined;
 }
 
 /** Runs the cycles of this host's VMs. */
@@ -191,7 +192,7 @@ export class Senders {
   async #cycle(
     vm: string,
     cancelled: AbortSignal | undefined,
-    { control, keep, verify }: SyncOptions,
+    { control, keep, verify, isSuspended }: SyncOptions,
   ): Promise<CycleResult> {
     const site = this.#site;
     const record = await this.source(vm);
@@ -206,6 +207,7 @@ export class Senders {
         signal,
         keep,
         verify,
+        isSuspended,
         previous: state.last,
         onVerification: (verification) => state.verification = verification,
         onScanned(done, total) {

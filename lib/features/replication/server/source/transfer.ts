@@ -5,10 +5,17 @@ import { delay } from "../../../../std/delay.ts";
 import { Mutex } from "../../../../std/mutex.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { nextRequestBytes, REQUEST_MIN_BYTES } from "../../model/line_speed.ts";
-import { BODY_MAX_BYTES, differences, inBatches, type Piece, takePiece } from "../../model/pieces.ts";
+import {
+  BODY_MAX_BYTES,
+  differences,
+  inBatches,
+  type Piece,
+  piecesOf,
+  takePiece,
+} from "../../model/pieces.ts";
 import { isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { StateDigests } from "../../model/points.ts";
-import { Digests, Extents } from "../../schema/protocol.ts";
+import { Digests, Done, Extents } from "../../schema/protocol.ts";
 import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import { compressChunk } from "../remotes/compression.ts";
 import type { Link, Payload } from "../remotes/link.ts";
@@ -33,6 +40,14 @@ export interface TransferOptions {
   readonly onProgress: (done: number, total: number) => void;
   /** Gets the bytes of each batch that the remote has written. */
   readonly onWritten: (bytes: number) => void;
+}
+
+export type Readable = Pick<OpenImage, "bytes" | "read">;
+
+/** The request that takes the data, and the disk with which that is compared. */
+interface Destination {
+  readonly step: string;
+  readonly disk?: string;
 }
 
 /** The requests of one session. */
@@ -63,13 +78,25 @@ export class Transfer {
   }
 
   async sendDisk({ key, image, pieces = this.differences(key, image) }: DiskChanges): Promise<void> {
+    await this.#send({ step: `data?disk=${key}`, disk: key }, image, pieces);
+  }
+
+  /** Sends the memory of a suspended guest, once the session has its point. */
+  async sendMemory(memory: Readable): Promise<void> {
+    const { bytes } = memory;
+    await this.call("memory", { bytes }, Done);
+    const pieces = ReadableStream.from(piecesOf({ offset: 0, length: bytes }, "fill"));
+    await this.#send({ step: "memory-data" }, memory, pieces);
+  }
+
+  async #send(to: Destination, image: Readable, pieces: AsyncIterable<Piece>): Promise<void> {
     const pending: Promise<Uint8Array>[] = [];
     try {
       for await (const batch of inBatches(pieces)) {
         this.#o.signal.throwIfAborted();
         const reused = pending.length === BATCHES_IN_FLIGHT ? await pending.shift() : undefined;
         const buffer = reused ?? new Uint8Array(BODY_MAX_BYTES);
-        pending.push(awaitedLater(this.#sendBatch(key, image, batch, buffer).then(() => buffer)));
+        pending.push(awaitedLater(this.#sendBatch(to, image, batch, buffer).then(() => buffer)));
         this.#o.onProgress(batch[0]?.offset ?? 0, image.bytes);
       }
       await Promise.all(pending);
@@ -106,8 +133,8 @@ export class Transfer {
   }
 
   async #sendBatch(
-    disk: string,
-    image: OpenImage,
+    { step, disk }: Destination,
+    image: Readable,
     batch: readonly Piece[],
     buffer: Uint8Array,
   ): Promise<void> {
@@ -138,7 +165,7 @@ export class Transfer {
       const payload = body.finish();
       this.#isDiskBound = isFirst && payload.content.length < Math.min(wantedBytes, REQUEST_MIN_BYTES);
       if (payload.originalBytes === 0) return;
-      await this.#upload(`data?disk=${disk}`, payload);
+      await this.#upload(step, payload);
       onWritten(payload.originalBytes);
     }
   }

@@ -3,6 +3,7 @@ import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { isKeptNet } from "../../../../model/definition/kept.ts";
 import { DRY_RUN, type Mode } from "../../../../model/dry_run.ts";
+import { Runstate } from "../../../../model/enums.ts";
 import { errorDetail, ignoring, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { reportEffects } from "../../../../vm/operations/effect_reports.ts";
 import { parentOf } from "../../../../posix/files.ts";
@@ -31,11 +32,13 @@ import { requireNoWeakening } from "../common/source_facts.ts";
 import { allocateThickDisks } from "./arriving_disks.ts";
 import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
 import { requireCurrent } from "./receiver.ts";
-import { pointOf, type Replicas } from "./replicas.ts";
+import { memoryMiBOf, requireAcceptsMemory, requireResumable } from "./arriving_memory.ts";
+import { hasNeverRun, type MovedDisk, undefine } from "./handback.ts";
+import { type OpenSession, pointOf, type Replicas } from "./replicas.ts";
 import { endReservation } from "./reservations.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { ranAtSource, sourceFacts } from "../../model/source_state.ts";
-import { joined, msg } from "../../../../model/message.ts";
+import { joined, type MessageLike, msg } from "../../../../model/message.ts";
 import { SourceRequests } from "./source_requests.ts";
 import { arrivalOf, certainLosses, foreseenLosses } from "./losses.ts";
 import { withSealedUserData } from "../../../../vm/changes/user_data.ts";
@@ -43,9 +46,16 @@ import { withSealedUserData } from "../../../../vm/changes/user_data.ts";
 type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;
 
+interface Terms extends Pick<Promotion, "starts" | "isFinal"> {
+  /** Starts the VM from its guest's memory, and leaves it paused. */
+  readonly load?: (() => Promise<void>) | undefined;
+}
+
 const BY_WORD = "the source's word";
 
-/** Turns replicas into VMs. Fault points: `promotion.` and `recorded`, `moved`, `defined`, `done`. */
+/**
+ * Turns replicas into VMs. Fault points: `promotion.` and `recorded`, `moved`, `defined`, `loaded`, `done`.
+ */
 export class Promotions {
   readonly requests: SourceRequests;
   readonly #site: Site;
@@ -104,7 +114,7 @@ export class Promotions {
         proof,
         taken: new Date(point.taken).toISOString(),
       });
-      const arisen = await this.#begin(record, point, plan, starts);
+      const arisen = await this.#begin(record, point, plan, { starts });
       reportEffects(effects);
       return [...plan.warnings, ...arisen];
     }).catch(refuse);
@@ -117,15 +127,25 @@ export class Promotions {
   async checkTakeover(
     remote: Remote,
     vm: string,
-    { generation, xml, settings, keepsFirewall, reported }: z.DataOf<typeof TakeoverCheck>,
+    { generation, xml, settings, keepsFirewall, reported, guest }: z.DataOf<typeof TakeoverCheck>,
   ): Promise<z.DataOf<typeof Outcome>> {
     return await this.#replicas.exclusively(vm, "check a switchover", async () => {
       const record = await this.#site.replications.of(vm);
       if (record?.remote !== remote.id) throw new VirtxError("conflict", "it has no replica of the VM yet");
       requireCurrent(record, generation);
-      const { plan } = await this.#planTakeover({ ...record, ...settings && { settings } }, undefined, xml);
+      if (guest) requireAcceptsMemory(remote);
+      const { point, plan } = await this.#planTakeover(
+        { ...record, ...settings && { settings } },
+        undefined,
+        xml,
+      );
       if (plan.hindrances.length > 0) throw new VirtxError("conflict", joined(plan.hindrances, "; "));
       if (keepsFirewall) requireNoWeakening(plan.losses);
+      if (guest) {
+        const store = this.#replicas.store(vm);
+        await requireResumable(this.#site, guest, { sent: await store.definition(point), local: plan.xml });
+        await store.requirePool(point.disks[0]?.pool ?? remote.pool, memoryMiBOf(xml ?? plan.xml));
+      }
       this.#replicas.announced.add(vm);
       // The VM will ask its former cluster before it starts here.
       await this.#remotes.greet(remote).catch((error) => {
@@ -139,12 +159,22 @@ export class Promotions {
 
   /** Promotes the last point of a source that has yielded. Needs the lock. */
   async takeOver(
-    record: Replication,
-    { point: id, starts, keepsFirewall }: z.DataOf<typeof Takeover>,
+    open: OpenSession,
+    { point: id, starts, keepsFirewall, guest, isFinal }: z.DataOf<typeof Takeover>,
   ): Promise<readonly string[]> {
+    const { record } = open;
+    // It has to outlast the session.
+    await using memory = open.memory;
+    open.memory = undefined;
     const { point, plan } = await this.#planTakeover(record, id);
     if (keepsFirewall) requireNoWeakening(plan.losses);
-    return [...plan.warnings, ...await this.#begin(record, point, plan, starts)];
+    if (guest && !memory) throw new VirtxError("conflict", "the guest's memory has not arrived");
+    if (guest) {
+      const sent = await this.#replicas.store(record.vm).definition(point);
+      await requireResumable(this.#site, guest, { sent, local: plan.xml });
+    }
+    const load = guest && memory && ((): Promise<void> => memory.load(record.vm, guest));
+    return [...plan.warnings, ...await this.#begin(record, point, plan, { starts, isFinal, load })];
   }
 
   /** Finishes or undoes a promotion that a crash has interrupted. */
@@ -155,13 +185,15 @@ export class Promotions {
       await this.#finish(record);
       return record.promotion?.starts;
     });
-    const failure = starts ? await this.#start(vm) : undefined;
+    const isOff = this.#site.monitor.domain(vm)?.runstate !== Runstate.running;
+    const failure = starts && isOff ? await this.#start(vm) : undefined;
     if (failure) throw failure;
   }
 
   /** Returns why the promoted VM has not started. */
-  async start(vm: string): Promise<string | undefined> {
-    return (await this.#start(vm))?.message;
+  async start(vm: string, isLoaded: boolean): Promise<string | undefined> {
+    const failure = isLoaded ? await orRefusal(this.#site.useCases.resume(vm)) : await this.#start(vm);
+    return failure?.message;
   }
 
   async #start(vm: string, control?: WorkflowControl): Promise<VirtxError | undefined> {
@@ -262,10 +294,11 @@ export class Promotions {
     record: Replication,
     point: Point,
     plan: PromotionPlan,
-    starts: boolean,
+    { starts, isFinal, load }: Terms,
   ): Promise<readonly string[]> {
     const { name, networks, paths, isSwitchover } = plan;
-    const promotion = { point: point.id, name, networks, paths, isSwitchover, starts };
+    const hasMemory = load && true;
+    const promotion = { point: point.id, name, networks, paths, isSwitchover, starts, hasMemory, isFinal };
     await this.#replicas.endSession(record.vm);
     if (!await replaceRecord(this.#site, record, { role: "promoting", promotion })) {
       throw new VirtxError("conflict", "its record has changed meanwhile");
@@ -273,19 +306,19 @@ export class Promotions {
     await this.#site.fault?.("promotion.recorded");
     return [
       ...certainLosses(record, plan),
-      ...await this.#finish({ ...record, role: "promoting", promotion }),
+      ...await this.#finish({ ...record, role: "promoting", promotion }, load),
     ];
   }
 
   /** Each step may be repeated. The generation is raised last, so a refusal can still undo everything. */
-  async #finish(record: Replication): Promise<readonly string[]> {
+  async #finish(record: Replication, load?: Terms["load"]): Promise<readonly string[]> {
     const { hypervisor, monitor, fault, log } = this.#site;
     const { vm, promotion } = record;
     if (promotion === undefined) throw new VirtxError("conflict", "its record is damaged");
     const store = this.#replicas.store(vm);
     const manifest = await store.read();
     const chosen = { ...manifest, points: [pointOf(manifest, promotion.point)], incoming: undefined };
-    const merged = await store.compact(await store.write(chosen), { isUrgent: true });
+    const merged = await store.compact(await store.write(chosen), { isUrgent: true, hasMemory: !!load });
     const point = pointOf(merged, promotion.point);
     const saved = await store.definition(point);
     if (monitor.domain(vm) === undefined) {
@@ -296,7 +329,16 @@ export class Promotions {
       }
     }
     await fault?.("promotion.defined");
-    const { isSwitchover, name, paths } = promotion;
+    const { isSwitchover, isFinal, name, paths } = promotion;
+    const disks = this.#moves(vm, point, promotion);
+    const handBack = async (why: MessageLike): Promise<never> => {
+      await undefine(this.#site, vm, disks);
+      await this.#undo(record, point, promotion);
+      throw new VirtxError("conflict", msg`it cannot resume the guest: ${why}`);
+    };
+    if (promotion.hasMemory && !load && await hasNeverRun(this.#site, vm, disks)) {
+      await handBack("virtxd ended first");
+    }
     const { arrived, xml, warnings } = await this.#site.work.onStorage(vm, "promote", async () => {
       // An interrupted creation has just been settled, perhaps by its undo.
       const xml = await hypervisor.definition(vm);
@@ -309,6 +351,13 @@ export class Promotions {
       await writeTracking(this.#site, vm, tracking);
       return { arrived: def, xml, warnings: await allocateThickDisks(this.#site, def) };
     });
+    if (load) {
+      // The memory is loaded before the generation is raised, since the source can then still resume it.
+      const refusal = await orRefusal(load());
+      if (refusal && await hasNeverRun(this.#site, vm, disks)) await handBack(errorDetail(refusal));
+      if (refusal) log.warn("the memory of an arriving guest is lost", { vm, reason: refusal.message });
+      await fault?.("promotion.loaded");
+    }
     await endReservation(this.#site, vm);
     const losses = await this.#site.associations.arrived(arrivalOf(record, { def: arrived, xml }));
     await replaceRecord(this.#site, record, {
@@ -320,7 +369,8 @@ export class Promotions {
       generation: record.generation + 1,
       ...await reversed(this.#site, record, point, { sent: parseDomainXml(saved).def, arrived }),
       // The former source keeps its disks as the first point.
-      isArmed: isSwitchover,
+      isArmed: isSwitchover && !isFinal,
+      isEnding: isFinal,
       origin: isSwitchover ? point.id : undefined,
       promotion: undefined,
     });
@@ -343,11 +393,10 @@ export class Promotions {
     const departure = await departureOf(this.#site, { vm, remote });
     const sealed = await withSealedUserData(storage.tpm, saved);
     const { def, xml } = await localDefinition(this.#site, vm, sealed, point, promotion, departure);
-    for (const { key, base, path } of this.#moves(vm, point, promotion)) {
+    for (const { base, path, bitmap } of this.#moves(vm, point, promotion)) {
       if (!await tree.files.lstat(base)) continue;
       if (promotion.isSwitchover) {
         // What the guest writes here is then all that the former source needs.
-        const bitmap = bitmapOf(diskCheckpoint(point.id, key));
         await storage.qemuImg.bitmap(base, "remove", bitmap).catch(ignoring("storage"));
         await storage.qemuImg.bitmap(base, "add", bitmap);
       }
@@ -383,12 +432,12 @@ export class Promotions {
 
   #moves(
     vm: string,
-    { disks }: Point,
+    { id, disks }: Point,
     { paths }: Promotion,
-  ): readonly { key: string; base: string; path: string }[] {
+  ): readonly MovedDisk[] {
     const store = this.#replicas.store(vm);
     return disks.map(({ key, pool, files: [base = ""] }) => ({
-      key,
+      bitmap: bitmapOf(diskCheckpoint(id, key)),
       base: store.file(pool, base),
       path: mapped(paths, key) ?? "",
     }));

@@ -19,7 +19,8 @@ import type { Begin, Begun, Commit, Committed } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
 import { inFormerPools } from "./arriving_disks.ts";
 import { departureOf, planPromotion } from "./definition.ts";
-import type { OpenSession, Replicas } from "./replicas.ts";
+import { ArrivingMemory, requireAcceptsMemory } from "./arriving_memory.ts";
+import { type OpenSession, pointOf, type Replicas } from "./replicas.ts";
 import { Session } from "./session.ts";
 import { type PlannedVm, recordReport } from "./losses.ts";
 import { subjectOf } from "../../../../vm/associations/associations.ts";
@@ -209,6 +210,30 @@ export class Receiver {
     });
   }
 
+  /** Prepares for the memory that belongs to the point with which a session has ended. */
+  async beginMemory({ id: remoteId }: Remote, id: string, bytes: number): Promise<void> {
+    // Requests of a session are authenticated from the cache.
+    const remote = (await this.#site.remotes.all()).values().find(({ id }) => id === remoteId);
+    if (remote === undefined) throw new VirtxError("conflict", "it has deleted this remote");
+    await this.within(remote, id, async (open) => {
+      const { vm } = open.record;
+      const store = this.#replicas.store(vm);
+      requireAcceptsMemory(remote);
+      if (open.memory) throw new VirtxError("conflict", "it has the memory already");
+      this.#requireQuota(remote, bytes);
+      const [disk] = pointOf(await store.read(), open.point).disks;
+      open.memory = await ArrivingMemory.open(this.#site, store, disk?.pool ?? remote.pool, bytes);
+    }, true);
+  }
+
+  async writeMemory(remote: Remote, id: string, body: Uint8Array): Promise<void> {
+    await this.within(remote, id, async ({ memory }) => {
+      if (memory === undefined) throw new VirtxError("conflict", "no memory was announced");
+      await memory.write(body);
+      await this.#site.fault?.("replica.memory");
+    }, true);
+  }
+
   /** Deletes a replica at the request of its source, or keeps it for the days of the trash. */
   async discard(remote: Remote, vm: string, generation: number): Promise<void> {
     await this.#replicas.exclusively(vm, "delete a replica", async () => {
@@ -298,7 +323,13 @@ export class Receiver {
     return record;
   }
 
-  #charge({ id, quota }: Remote, vm: string, bytes: number): void {
+  #charge(remote: Remote, vm: string, bytes: number): void {
+    this.#requireQuota(remote, bytes);
+    const summary = this.#replicas.summaries.get(vm);
+    if (summary) summary.size += bytes;
+  }
+
+  #requireQuota({ id, quota }: Remote, bytes: number): void {
     const { summaries } = this.#replicas;
     const used = summaries.values().reduce((sum, { remote, size }) => remote === id ? sum + size : sum, 0);
     if (quota > 0 && used + bytes > quota * 2 ** 20) {
@@ -307,8 +338,6 @@ export class Receiver {
         msg`the quota of ${formatSize(quota)} is used up; see [remote virtx remote update --quota] there`,
       );
     }
-    const summary = summaries.get(vm);
-    if (summary) summary.size += bytes;
   }
 
   async #compact(record: Replication): Promise<void> {
@@ -318,7 +347,8 @@ export class Receiver {
     await replicas.exclusively(vm, "merge a replica", async () => {
       // A session that has begun since has layers open, and will merge after its own commit.
       if (replicas.drilled.has(vm) || replicas.sessions.get(vm)?.point === undefined) return;
-      await replicas.summarise(record, await store.compact(await store.read()));
+      const hasMemory = replicas.sessions.get(vm)?.memory !== undefined;
+      await replicas.summarise(record, await store.compact(await store.read(), { hasMemory }));
     }).catch((error) =>
       logFailure(this.#site.log, "warn", "cannot merge the layers of a replica yet", error, { vm })
     );

@@ -8,6 +8,7 @@ import { heldUntil } from "../../model/trash.ts";
 import type { Progress } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
+import type { ArrivingMemory } from "./arriving_memory.ts";
 import type { Session } from "./session.ts";
 import { type Manifest, ReplicaStore } from "./store.ts";
 import { reserveLatest } from "./reservations.ts";
@@ -25,8 +26,9 @@ export interface OpenSession {
   record: Replication;
   /** When its sender was last heard of, on the monotonic clock. */
   usedAt: number;
-  /** The point that it has ended with. Only a takeover may follow. */
+  /** The point that it has ended with. Only a takeover may follow, and the memory for that. */
   point?: string;
+  memory?: ArrivingMemory | undefined;
 }
 
 /** The replicas that this host keeps: a lock for each, and what is going on with them. */
@@ -61,6 +63,7 @@ export class Replicas {
     const open = this.sessions.get(vm);
     this.sessions.delete(vm);
     await open?.session[Symbol.asyncDispose]();
+    await open?.memory?.[Symbol.asyncDispose]();
   }
 
   async summarise(record: Replication, manifest: Manifest): Promise<Summary> {

@@ -27,6 +27,8 @@ import { userDataIn } from "../../../../domain_xml/user_data.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 const MANIFEST = "replica.json";
+/** See ArrivingMemory. */
+export const MEMORY_FILE = "memory.save";
 const MANIFEST_MAX_BYTES = 16 << 20;
 
 const StoredDisk = DiskSchema.extend({
@@ -125,6 +127,13 @@ export class ReplicaStore {
     const pool = await room.poolOf(this.#topOf(disk));
     const available = Math.max(0, Math.min(mib, await room.spareMiB(pool, key)));
     return await room.promise(pool, { key, mib: available, writtenMiB }).catch(ignoring("storage"));
+  }
+
+  /** Promises the room for the memory of a suspended guest. @throws VirtxError no_space */
+  async promiseMemory(pool: string, mib: number): Promise<AsyncDisposable> {
+    await this.requirePool(pool);
+    const path = `${IMAGES_ROOT}/${this.#directory(pool)}/${MEMORY_FILE}`;
+    return await this.#site.storage.layers.promiseRoom(path, mib);
   }
 
   /** The space that a disk's top layer takes. */
@@ -246,13 +255,15 @@ export class ReplicaStore {
   /**
    * Merges the layers of dropped points, and removes leftovers.
    * @param options.isUrgent for a promotion, which tries a merge even if the pool may lack the room
+   * @param options.hasMemory whether the {@link MEMORY_FILE} is in use
    * @throws VirtxError no_space
    */
-  async compact(manifest: Manifest, { isUrgent = false } = {}): Promise<Manifest> {
+  async compact(manifest: Manifest, { isUrgent = false, hasMemory = false } = {}): Promise<Manifest> {
+    const spared = hasMemory ? [MANIFEST, MEMORY_FILE] : [MANIFEST];
     const { storage, fault, work } = this.#site;
     let current = manifest;
     for (let disk = nextMerge(current); disk !== undefined; disk = nextMerge(current)) {
-      await this.#sweep(current, [MANIFEST]); // the merge may need that space
+      await this.#sweep(current, spared); // the merge may need that space
       await using _room = await this.#promiseMerge(disk, isUrgent);
       const [base = "", layer = ""] = disk.files.slice(-2);
       await storage.qemuImg.commit(await this.content(disk), work.closing);
@@ -260,7 +271,7 @@ export class ReplicaStore {
       await fault?.("replica.merged");
       current = await this.write({ ...current, ...withoutLayer(current, layer) });
     }
-    await this.#sweep(current, [MANIFEST]);
+    await this.#sweep(current, spared);
     return current;
   }
 

@@ -1,0 +1,141 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Lets a guest whose memory comes from another cluster resume with this cluster's own definition. */
+import { type CpuModel, cpuModelXml } from "../host/cpu_model.ts";
+import { parseFirmware } from "../parse.ts";
+import { isSeed, seedDeviceXml } from "../seed.ts";
+import { XmlDocument, type XmlNode } from "../xml/document.ts";
+import {
+  attribute,
+  child,
+  children,
+  descend,
+  element,
+  trimmedText,
+  type XmlElement,
+} from "../xml/element.ts";
+import { readXml } from "../xml/read.ts";
+
+/** What a start has settled about a guest's hardware, and its definition leaves open. */
+export interface RuntimeFacts {
+  /** What the guest needs of a host's CPU. Missing if there is nothing to compare. */
+  readonly cpu?: CpuModel | undefined;
+  readonly hasSeed: boolean;
+  /** The guest-physical address of each memory device, or empty where libvirt does not report it. */
+  readonly memoryBases: readonly string[];
+}
+
+/** Devices that are no part of a guest's saved state, or only repeat another one. */
+const UNSEEN_DEVICES = ["emulator", "lease", "graphics", "audio", "console"];
+/** For other devices, `type` names their backend on the host. */
+const TYPED_DEVICES = ["controller", "input", "hub"];
+/** In these modes a guest gets the CPU of its host, whose features libvirt does not list. */
+const HOST_CPU_MODES = ["host-passthrough", "maximum"];
+
+/** @param xml of a running guest */
+export function runtimeFactsOf(xml: string, cpu: CpuModel | undefined): RuntimeFacts {
+  const devices = child(readXml(xml, "domain"), "devices");
+  return {
+    cpu,
+    hasSeed: children(devices, "disk").some(isSeed),
+    memoryBases: children(devices, "memory").map((memory) =>
+      attribute(child(memory, "address"), "base") ??
+        attribute(descend(memory, "target", "address"), "base") ?? ""
+    ),
+  };
+}
+
+/** The XML with which the guest resumes. */
+export function withRuntimeFacts(definition: string, { cpu, hasSeed, memoryBases }: RuntimeFacts): string {
+  const document = XmlDocument.parse(definition, "domain");
+  const { root } = document;
+  const devices = root.child("devices");
+  const ownCpu = root.child("cpu");
+  if (cpu && ownCpu && !hasHostCpu(ownCpu)) pinCpu(ownCpu, cpu);
+  const seed = devices?.children.find(isSeed);
+  if (!hasSeed) devices?.remove(seed);
+  else if (seed === undefined) {
+    // cloud-init has long read it, so an empty drive will do.
+    const drive = devices?.append(
+      readXml(seedDeviceXml(trimmedText(root.child("uuid")), definition), "disk"),
+    );
+    drive?.remove(drive.child("source"));
+  }
+  for (const [index, memory] of (devices?.children.filter(({ name }) => name === "memory") ?? []).entries()) {
+    const base = memoryBases[index];
+    if (!base) continue;
+    const target = memory.child("target");
+    if (attribute(memory.child("address"), "type") === "dimm") memory.child("address")?.set("base", base);
+    else target?.put(target.child("address"), element("address", { base }));
+  }
+  return document.print();
+}
+
+/** How the hardware of two domains differs for a guest, apart from its {@link RuntimeFacts}. */
+export function hardwareDifferences(had: string, gets: string): readonly string[] {
+  const before = hardwareOf(had);
+  const after = hardwareOf(gets);
+  return [
+    ...[...before.difference(after)].map((part) => `would lose ${part}`),
+    ...[...after.difference(before)].map((part) => `would get ${part}`),
+  ];
+}
+
+/** libvirt then refuses to resume the guest unless QEMU offers exactly these features. */
+function pinCpu(own: XmlNode, cpu: CpuModel): void {
+  for (const part of own.children.filter(({ name }) => ["model", "vendor", "feature"].includes(name))) {
+    own.remove(part);
+  }
+  for (const part of readXml(cpuModelXml(cpu), "cpu").children) own.append(part);
+  own.set("mode", "custom");
+  own.set("match", "exact");
+  own.set("check", "full");
+  own.child("model")?.set("fallback", "forbid");
+}
+
+function hasHostCpu(cpu: XmlElement | undefined): boolean {
+  return HOST_CPU_MODES.includes(attribute(cpu, "mode") ?? "");
+}
+
+function hardwareOf(xml: string): ReadonlySet<string> {
+  const domain = readXml(xml, "domain");
+  const os = child(domain, "os");
+  const cpu = child(domain, "cpu");
+  const vcpu = child(domain, "vcpu");
+  const hyperv = descend(domain, "features", "hyperv")?.children ?? [];
+  const hostCpu = [attribute(cpu, "mode"), ...children(cpu, "feature").map(valuesOf)].join(" ");
+  const devices = child(domain, "devices")?.children ?? [];
+  return new Set([
+    `the machine ${valuesOf(child(os, "type"))} on ${attribute(domain, "type")}`,
+    parseFirmware(os) ? "UEFI" : "BIOS",
+    `${trimmedText(child(domain, "memory"))} KiB of memory`,
+    `room for ${trimmedText(child(domain, "maxMemory")) || 0} KiB of memory`,
+    `${attribute(vcpu, "current") ?? trimmedText(vcpu)} of ${trimmedText(vcpu)} vCPUs`,
+    `the CPU topology ${valuesOf(child(cpu, "topology"))}`,
+    hasHostCpu(cpu) ? `the CPU ${hostCpu}` : "a named CPU model",
+    ...hyperv.filter((one) => attribute(one, "state") === "on").map(({ name }) => `Hyper-V ${name}`),
+    ...devices.filter((device) => !UNSEEN_DEVICES.includes(device.name) && !isSeed(device)).map(deviceText),
+  ]);
+}
+
+function deviceText(device: XmlElement): string {
+  const target = child(device, "target");
+  const queues = attribute(child(device, "driver"), "queues");
+  const place = [...child(device, "address")?.attributes ?? []].filter(([key]) => key !== "base");
+  const words = [
+    "the",
+    attribute(device, "device") ?? device.name,
+    TYPED_DEVICES.includes(device.name) && attribute(device, "type"),
+    attribute(device, "index"),
+    attribute(device, "model") ?? attribute(child(device, "model"), "type"),
+    attribute(child(device, "mac"), "address"),
+    attribute(target, "bus") ?? attribute(target, "name") ?? attribute(target, "port"),
+    trimmedText(child(target, "size")),
+    queues && `with ${queues} queues`,
+    place.length > 0 && `at ${place.map(([, value]) => value).join(":")}`,
+  ];
+  return words.filter(Boolean).join(" ");
+}
+
+function valuesOf(of: XmlElement | undefined): string {
+  return [...of?.attributes.values() ?? []].join("/") || "none";
+}

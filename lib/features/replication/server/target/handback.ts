@@ -1,0 +1,48 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Takes back the definition of a VM whose guest could not be resumed, so that its source can do that. */
+import { Runstate } from "../../../../model/enums.ts";
+import { runstateOf } from "../../../../host/runstate.ts";
+import { parentOf } from "../../../../posix/files.ts";
+import { nameBelowRoot } from "../../../../storage/location.ts";
+import { rangesMiB } from "../../../../storage/range_copy.ts";
+import type { Site } from "../common/site.ts";
+import { deletionOf } from "../source/demotion.ts";
+
+/** A disk that a promotion has moved out of its replica. */
+export interface MovedDisk {
+  /** The real path that it had there. */
+  readonly base: string;
+  readonly path: string;
+  /** Has recorded all writes since. */
+  readonly bitmap: string;
+}
+
+/**
+ * After a crash: ends a guest that is paused or still loading, and proves that nothing has written to the
+ * disks. virtxd has not let the guest run, but virsh may have.
+ */
+export async function hasNeverRun(
+  { hypervisor, storage }: Site,
+  vm: string,
+  disks: readonly MovedDisk[],
+): Promise<boolean> {
+  const { state, reason } = await hypervisor.state(vm);
+  if (runstateOf(state, reason) === Runstate.running) return false;
+  if (await hypervisor.isActive(vm)) await hypervisor.destroy(vm, { graceful: true });
+  for (const { path, bitmap } of disks) {
+    const changes = await storage.layers.changes([path], bitmap);
+    if (changes === undefined || await rangesMiB(changes()) > 0) return false;
+  }
+  return true;
+}
+
+/** Deletes the VM, and leaves its disks to the replica. May be repeated. */
+export async function undefine(site: Site, vm: string, disks: readonly MovedDisk[]): Promise<void> {
+  const { tree, hypervisor, useCases, vms } = site;
+  for (const { base, path } of disks) {
+    if (!await tree.files.lstat(base)) await tree.files.link(tree.at(nameBelowRoot(path)), base);
+    await tree.files.syncDirectory(parentOf(base));
+  }
+  await vms.refresh(vm);
+  await useCases.delete(vm, { ...deletionOf(await hypervisor.definition(vm), true), now: true });
+}
