@@ -149,6 +149,7 @@ function settingsFields(noQuota: string): readonly FieldSpec<Texts>[] {
       label,
       placeholder: "Never",
       isHalf: true,
+      isAdvanced: key !== "every",
       widget: DurationField,
     })),
     { key: "compress", label: "Compress its backups", isAdvanced: true },
