@@ -15,7 +15,7 @@ export async function gatherFacts(
   ask: Ask,
   known: Pick<Facts, "now" | "hosts" | "vms" | "incomplete">,
 ): Promise<Facts> {
-  const [backups, targets, vaults, replicas, tokens, policy, sso] = await Promise.all([
+  const [backups, targets, vaults, replicas, remotes, tokens, policy, sso] = await Promise.all([
     attempt(() => localBackups(ask)),
     attempt(async () =>
       await Array.fromAsync((await ask("GET /backup-targets", {})).items, async (target) => ({
@@ -36,6 +36,7 @@ export async function gatherFacts(
       }));
     }),
     attempt(async () => (await ask("GET /replicas", {})).items),
+    attempt(async () => (await ask("GET /remotes", {})).items),
     attempt(async () => (await ask("GET /tokens", {})).items),
     attempt(() => ask("GET /login/policy", {})),
     attempt(() =>
@@ -44,7 +45,7 @@ export async function gatherFacts(
       )
     ),
   ]);
-  return { ...known, backups, targets, vaults, replicas, tokens, policy, sso };
+  return { ...known, backups, targets, vaults, replicas, remotes, tokens, policy, sso };
 }
 
 async function localBackups(

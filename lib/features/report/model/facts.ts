@@ -5,6 +5,7 @@ import type {
   LoginPolicy,
   OffsiteBackup,
   Oidc,
+  Remote,
   Replica,
   Token,
   VaultVmList,
@@ -26,6 +27,7 @@ export interface Facts {
   >;
   readonly vaults: Known<readonly { readonly name: string; readonly held: Known<VaultVmList> }[]>;
   readonly replicas: Known<readonly Replica[]>;
+  readonly remotes: Known<readonly Remote[]>;
   readonly tokens: Known<readonly Token[]>;
   readonly policy: Known<LoginPolicy>;
   /** Its value is undefined without SSO. */

@@ -35,7 +35,7 @@ export interface VmReport {
 
 /** A way into the cluster that needs no second factor, or may need none. */
 export interface Login {
-  readonly kind: "token" | "certificate" | "sso" | "host";
+  readonly kind: "token" | "certificate" | "sso" | "remote" | "host";
   readonly name: string;
   readonly role: string;
   readonly scope: string;
@@ -66,7 +66,7 @@ interface Place {
 }
 
 export function buildReport(facts: Facts): Report {
-  const places = [localPlace(facts), ...targetPlaces(facts), ...vaultPlaces(facts), replicaPlace(facts)];
+  const places = [localPlace(facts), ...targetPlaces(facts), ...vaultPlaces(facts), ...replicaPlaces(facts)];
   const vms = facts.vms.map(({ uuid, name }): VmReport => {
     const copiesIn = (some: readonly Place[]): Copy[] =>
       some.flatMap(({ copies }) => copies?.get(uuid) ?? []);
@@ -154,16 +154,22 @@ function vaultPlaces({ vaults }: Facts): readonly Place[] {
   });
 }
 
-/** A replica is not immutable: this cluster writes it. */
-function replicaPlace({ replicas }: Facts): Place {
-  if ("unknown" in replicas) return { isImmutable: false, gap: `replicas: ${replicas.unknown}` };
+/**
+ * This cluster writes its replicas. Only a remote's trash is out of reach, and it does not list that here.
+ */
+function replicaPlaces({ replicas, remotes }: Facts): readonly Place[] {
+  if ("unknown" in replicas) return [{ isImmutable: false, gap: `replicas: ${replicas.unknown}` }];
   const sent = replicas.value.filter(({ role, synced }) => role === "source" && synced > 0);
-  return {
-    isImmutable: false,
-    copies: new Map(
-      sent.map(({ uuid, remote, synced }) => [uuid, { kind: "replica", place: remote, taken: synced }]),
-    ),
-  };
+  return Array.from(Map.groupBy(sent, ({ remote }) => remote), ([place, all]) => {
+    const remote = valueOf(remotes)?.find(({ name }) => name === place);
+    const mayHoldPoints = "unknown" in remotes ||
+      remote !== undefined && remote.peertrashdays !== 0 && remote.peershare !== "admin";
+    return {
+      isImmutable: mayHoldPoints &&
+        `only remote ${place} knows which points of a replica it holds in a trash`,
+      copies: new Map(all.map(({ uuid, synced }) => [uuid, { kind: "replica", place, taken: synced }])),
+    };
+  });
 }
 
 function latestByVm<T>(
@@ -174,7 +180,7 @@ function latestByVm<T>(
 }
 
 /** Accounts are not among them, since each has a second factor. */
-function loginsOf({ tokens, policy, sso, now }: Facts): readonly Login[] {
+function loginsOf({ tokens, policy, sso, remotes, now }: Facts): readonly Login[] {
   const tokensInBrowser = "unknown" in policy ? "unknown" : policy.value.second_factor ? "no" : "yes";
   const ofToken = ({ name, role, scope, team, certificate }: Token): Login => ({
     kind: certificate ? "certificate" : "token",
@@ -191,11 +197,17 @@ function loginsOf({ tokens, policy, sso, now }: Facts): readonly Login[] {
     ...issuer
       ? [{ ...outside, kind: "sso", name: issuer, role: "by group", scope: "by group" } as const]
       : [],
+    ...(tokensInBrowser === "no" ? [] : valueOf(remotes) ?? []).flatMap(({ name, share }) =>
+      share ? { ...outside, kind: "remote", name, role: share } as const : []
+    ),
     { ...outside, kind: "host", name: "root on any host", role: "admin" },
   ];
 }
 
-function notesOf({ incomplete, vaults, tokens, sso }: Facts, vms: readonly VmReport[]): readonly string[] {
+function notesOf(
+  { incomplete, vaults, tokens, sso, remotes }: Facts,
+  vms: readonly VmReport[],
+): readonly string[] {
   const gaps = new Set(
     vms.flatMap(({ newest, immutable, drill }) =>
       [newest, immutable, drill].flatMap(({ unknown }) => unknown)
@@ -203,6 +215,7 @@ function notesOf({ incomplete, vaults, tokens, sso }: Facts, vms: readonly VmRep
   );
   if (incomplete) gaps.add(`VMs may be missing: ${incomplete}`);
   if ("unknown" in tokens) gaps.add(`tokens: ${tokens.unknown}`);
+  if ("unknown" in remotes) gaps.add(`remotes: ${remotes.unknown}`);
   if ("unknown" in sso) gaps.add(`SSO: ${sso.unknown}`);
   const receipts = (valueOf(vaults) ?? []).flatMap(({ name, held }) => {
     const time = valueOf(held)?.time;

@@ -26,7 +26,9 @@ function findingText<T>({ status, latest }: Finding<T>, none: string, text: (fou
 }
 
 export function loginText({ kind, name }: Login): string {
-  return kind === "host" ? name : `${kind === "sso" ? "SSO by" : kind} ${name}`;
+  return kind === "host"
+    ? name
+    : `${kind === "sso" ? "SSO by" : kind === "remote" ? "users of remote" : kind} ${name}`;
 }
 
 export function summaryText({ vms }: Report): string {

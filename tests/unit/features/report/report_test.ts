@@ -126,3 +126,24 @@ Deno.test("the printed page keeps a VM's name as text", async () => {
   const page = reportPage(await reportOf({}, "<script>&"));
   assert.ok(page.includes("<td>&#60;script&#62;&#38;</td>") && !page.includes("<script"));
 });
+
+Deno.test("the report does not rule out a remote's trash, unless this cluster's users are admins there", async () => {
+  const statusWith = async (remote: object) =>
+    (await reportOf({
+      "GET /replicas": { items: [{ uuid: vm, role: "source", remote: "b", synced: 40 }] },
+      "GET /remotes": { items: [{ name: "b", ...remote }] },
+    })).vms[0]?.immutable.status;
+  assert.equal(await statusWith({ peertrashdays: 0 }), "none");
+  assert.equal(await statusWith({ peertrashdays: 14 }), "unknown");
+  assert.equal(await statusWith({ state: "unreachable" }), "unknown");
+  assert.equal(await statusWith({ peertrashdays: 14, peershare: "admin" }), "none");
+});
+
+Deno.test("the report lists the users of a remote as a login, unless a second factor is required", async () => {
+  const remotes = { "GET /remotes": { items: [{ name: "b", share: "operator" }, { name: "c" }] } };
+  const loginsWith = async (second_factor: boolean) =>
+    (await reportOf({ ...remotes, "GET /login/policy": { second_factor } })).logins
+      .filter(({ kind }) => kind === "remote").map(({ name, role }) => `${name} ${role}`);
+  assert.deepEqual(await loginsWith(false), ["b operator"]);
+  assert.deepEqual(await loginsWith(true), []);
+});
