@@ -283,6 +283,7 @@ export function createApp(o: ApiOptions): Api {
     definitionOf,
     peerOf: (host) => cluster?.member(host)?.peer,
     origin: () => o.origin?.() ?? "",
+    loginCode: (token, user) => sessions.link({ token }, user),
     signer: () => o.ca?.signers.any(),
     catchUp: async () => await o.access?.refresh(),
   };

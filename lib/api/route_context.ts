@@ -45,6 +45,8 @@ export interface RouteContext {
   readonly peerOf: (host: string) => Peer | undefined;
   /** Where browsers reach this host, or empty. */
   readonly origin: () => string;
+  /** Makes the code of a login link that works once, at this host. */
+  readonly loginCode: (token: string, user: string) => { readonly code: string; readonly expires: number };
   /** A host that holds the CA, and so can change secrets. */
   readonly signer: () => string | undefined;
   /** Rereads the access list after another host has changed it. */

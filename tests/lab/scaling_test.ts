@@ -28,6 +28,8 @@ const LINES: readonly (readonly [site: number, line: string, refusal?: RegExp])[
   [2, "replica sync web"],
   [1, "replica promote web --no-start --yes"],
   [2, "replica failback web --yes"],
+  [2, "remote update a --share viewer"],
+  [1, "remote login b"],
   [1, "remote confirm-down b --yes", /answers/],
   [2, "remote fence a none --host virt1", /there is none/],
   [1, "replica delete web --yes"],

@@ -157,6 +157,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   // features/replication/
   ...["invite", "add", "get", "update", "fence", "confirm-down", "delete"].map((verb) => `remote ${verb}`),
   ...["get", "sync", "verify", "test", "promote", "failback", "delete"].map((verb) => `replica ${verb}`),
+  "remote login",
   ...["vm replicate", "vm switchover", "vm release"],
   "vm rescan",
   "launch", // its examples would download from the internet; see features/launch/

@@ -389,6 +389,11 @@ export const SCENE_CASES = {
   "vault accept": { file: "lab/features/report/vault_test.ts", checks: "0.accepted=1" },
   "remote add": { file: "lab/support/two_sites.ts", checks: "0.name=b" },
   "remote confirm-down": { file: "long/features/replication/guards_test.ts", checks: "0.name=b" },
+  "remote overview": {
+    file: "lab/features/replication/two_servers_test.ts",
+    checks: "0.name=web 0.server=b",
+  },
+  "remote login": { file: "lab/features/replication/two_servers_test.ts", checks: "url expires" },
   "remote fence": { file: "long/features/replication/guards_test.ts", checks: "0.name=a" },
   "vm replicate": { file: "lab/support/two_sites.ts", checks: "0.uuid 0.state=completed" },
   "vm switchover": { file: "lab/features/replication/replication_test.ts", checks: "0.name=web 0.operation" },

@@ -66,6 +66,8 @@ export interface ApiPorts {
   guestPorts?: GuestPorts;
   /** Ends the login of a request's sender at all hosts. Returns a warning if it could not. */
   signOut?: (exchange: Exchange) => Promise<MessageLike | undefined>;
+  /** Whether this cluster pulls the backups of another, which must then have no way into it. */
+  isVault?: () => Promise<boolean>;
   /** A VM's HA policy, which its export carries. */
   haPolicyOf?: (vm: string) => Promise<OwnerPolicy | undefined>;
   /** Opens the BMC of a machine. Each call first makes sure that the device belongs to that machine. */

@@ -69,6 +69,8 @@ export const backupsFeature: ServerFeature<BackupService> = {
       health,
       fault,
     });
+    host.apiPorts.isVault = async () =>
+      (await host.core.kinds.of(VAULTS).all()).values().some(({ source }) => source);
     service.registerRecovery(hooks);
     addBackupMetrics(metrics, monitor, service);
     registerJobs(host, service);

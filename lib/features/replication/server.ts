@@ -15,6 +15,7 @@ import { once } from "../../std/once.ts";
 import { addProtocolOperations } from "./routes/protocol.ts";
 import { addRemoteOperations } from "./routes/remotes.ts";
 import { addReplicaOperations } from "./routes/replicas.ts";
+import { addSharingOperations } from "./routes/sharing.ts";
 import { DEPARTED_DEVICES } from "./schema/departures.ts";
 import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
@@ -87,6 +88,7 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
   addRoutes(api, replicator) {
     addRemoteOperations(api, replicator);
     addReplicaOperations(api, replicator);
+    addSharingOperations(api, replicator);
     addProtocolOperations(api, replicator);
   },
 };
@@ -117,6 +119,8 @@ async function load({ core, context, apiPorts }: FeatureHost): Promise<Replicato
     registry: core.registry,
     ends: core.ends,
     hooks: core.hooks,
+    access: core.access,
+    problems: core.problems,
     departedDevices: kinds.of(DEPARTED_DEVICES),
     useCases: core.vms,
     tree: new Tree(core.tree.at("ds"), core.files),

@@ -15,7 +15,11 @@ const TONES: Readonly<Partial<Record<Runstate, Tone>>> = {
 };
 
 /** The state of a VM. One that is not known says what was known last. */
-export function VmState({ vm: { runstate, lastrunstate, managedsave } }: { readonly vm: VmRow }) {
+export function VmState(
+  { vm: { runstate, lastrunstate, managedsave } }: {
+    readonly vm: Pick<VmRow, "runstate" | "lastrunstate" | "managedsave">;
+  },
+) {
   const was = runstate === Runstate.none && lastrunstate !== runstate
     ? `, was ${stateWord(lastrunstate)}`
     : managedsave

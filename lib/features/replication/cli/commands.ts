@@ -93,6 +93,12 @@ export const REMOTE_COMMANDS: readonly Command[] = [
       ...REMOTE_SETTINGS,
       { name: "address", value: "<host:port>", summary: "Its new address" },
       {
+        name: "share",
+        value: "<role>",
+        choices: ["viewer", "operator", "admin", "none"],
+        summary: "Let its users see this cluster, and sign in with up to this role; or none",
+      },
+      {
         name: "remove-selector",
         value: "<filters>",
         summary: "Replicate no further VMs that match; see vm replicate",
@@ -100,6 +106,20 @@ export const REMOTE_COMMANDS: readonly Command[] = [
     ],
     examples: [{ command: "virtx remote update berlin --quota 4TiB", summary: "Give it more space" }],
     load: remote("update"),
+  },
+  {
+    path: ["remote", "overview"],
+    summary: "List the VMs or problems of this cluster and of the remotes that are shared with it",
+    flags: [{ name: "problems", summary: "List the problems instead of the VMs" }],
+    examples: [{ command: "virtx remote overview", summary: "After remote update --share at each remote" }],
+    load: async () => ({ run: (await import("./sharing.ts")).overview }),
+  },
+  {
+    path: ["remote", "login"],
+    summary: "Print a link that signs you in to the web UI of a remote that is shared",
+    arguments: [REMOTE],
+    examples: [{ command: "virtx remote login munich", summary: "Under your own name" }],
+    load: async () => ({ run: (await import("./sharing.ts")).login }),
   },
   {
     path: ["remote", "fence"],

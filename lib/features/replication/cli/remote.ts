@@ -85,6 +85,7 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
         wide: true,
         terminalOnly: true,
       },
+      { heading: "SHARE", text: ({ share = "" }) => share, wide: true, terminalOnly: true },
       {
         heading: "TRASH",
         text: ({ trashdays }) => trashdays ? `${trashdays}d` : "",
@@ -95,6 +96,8 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
     record: (remote) => ({
       ...remote,
       host: hostName(remote.host),
+      share: remote.share ?? null,
+      peershare: remote.peershare ?? null,
       acceptsmemory: remote.acceptsmemory ?? false,
       trashdays: remote.trashdays ?? 0,
       peertrashdays: remote.peertrashdays ?? null,
@@ -115,6 +118,7 @@ export async function update(context: Context, input: Input): Promise<ExitCode> 
   const body = {
     ...await settingsOf(cluster, input),
     address: input.string("address"),
+    share: input.string("share") as BodyOf<"PUT /remotes/{name}">["share"],
     deselect: removed === undefined
       ? undefined
       : storedSelector(parseSelector(removed, hostOf, "--remove-selector")),

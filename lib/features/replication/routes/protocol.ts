@@ -15,6 +15,8 @@ import * as z from "../../../wire/zod.ts";
 import { BODY_MAX_BYTES } from "../model/pieces.ts";
 import type { Remote } from "../schema/objects.ts";
 import * as protocol from "../schema/protocol.ts";
+import * as sharing from "../schema/sharing.ts";
+import { admitVisitor } from "./sharing.ts";
 import type { IncomingRequest } from "../server/remotes/incoming.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
 import { parse } from "../../../wire/check.ts";
@@ -34,10 +36,8 @@ type Declared<Query extends z.ZodObject, Body extends z.ZodType> =
     readonly isAudited?: boolean;
   };
 
-export function addProtocolOperations(
-  { endpoints, signer, forwarder }: RouteContext,
-  replicator: LazyReplicator,
-): void {
+export function addProtocolOperations(context: RouteContext, replicator: LazyReplicator): void {
+  const { endpoints, signer, forwarder } = context;
   const common = { access: "public", method: "post", tag: "Between clusters" } as const;
   const failures = ["conflict", "storage", "unavailable", "timeout"] as const;
   /** For disk data. New ones would have to be zeroed, and would pile up. An idle host frees them. */
@@ -137,7 +137,32 @@ export function addProtocolOperations(
     answer: protocol.Hello,
   }, async ({ remotes }, remote, { body }) => {
     await remotes.learn(remote, body);
-    return { ...remotes.greeting, trashDays: remote.trashDays };
+    return await remotes.greetingFor(remote);
+  });
+
+  add({
+    id: "RemoteShowContents",
+    path: "/contents",
+    summary: "List the VMs and problems of a cluster that is shared",
+    request: sharing.Visitor,
+    answer: sharing.ContentsAnswer,
+  }, async ({ visitors }, remote, { body, exchange }) => {
+    exchange.target = body.person;
+    // A page asks every few seconds.
+    exchange.readsOnly = !visitors.isNewViewer(remote, body.person);
+    return await visitors.contentsFor(remote, body);
+  });
+
+  add({
+    id: "RemoteAdmitVisitor",
+    path: "/login",
+    summary: "Get a login link into a cluster that is shared",
+    request: sharing.Visitor,
+    answer: sharing.LoginAnswer,
+    isAudited: true,
+  }, async (service, remote, { body, exchange }) => {
+    exchange.target = body.person;
+    return await admitVisitor(context, service, remote, body);
   });
 
   add({

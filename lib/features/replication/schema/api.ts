@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The requests and answers for users. */
+import { ROLES as USER_ROLES } from "../../../model/access/principal.ts";
 import { deviceAddress } from "../../../model/cluster/fence.ts";
 import { newNameProblem } from "../../../model/definition/validate.ts";
 import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
@@ -14,6 +15,7 @@ import { SOURCE_STATES } from "../model/source_state.ts";
 import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
 const TRASH_DAYS = "Days for which this cluster keeps what the remote deletes or overwrites of its replicas";
+const SHARE = "Lets its users see this cluster's VMs and problems, and sign in here with up to this role";
 const ACCEPTS_MEMORY = "Whether it may move guests here with their memory, which QEMU then has to parse";
 
 const RemoteSettings = z.strictObject({
@@ -57,6 +59,7 @@ const SelectOptions = SettingsSchema.partial().extend({
 
 export const RemoteUpdateOptions = RemoteSettings.extend({
   address: Address.optional(),
+  share: z.enum([...USER_ROLES, "none"]).openapi({ description: SHARE }).optional(),
   select: SelectOptions.optional()
     .openapi({ description: "Adds or changes a selector. VMs are replicated as soon as they match it" }),
   deselect: Selector.optional().openapi({ description: "Removes a selector. Its VMs stay replicated" }),
@@ -85,6 +88,9 @@ export const RemoteList = z.object({
       pool: text("The pool for disks that its map does not name"),
       quota: int64("MiB; 0: unlimited"),
       bitrate: int64("Bits per second that may be sent to it; 0: unlimited").optional(),
+      share: z.enum(USER_ROLES).openapi({ description: `${SHARE}. Missing for none` }).optional(),
+      peershare: z.enum(USER_ROLES).openapi({ description: "The same for this cluster's users there" })
+        .optional(),
       acceptsmemory: flag(ACCEPTS_MEMORY).optional(),
       trashdays: int32(TRASH_DAYS).optional(),
       peertrashdays: int32(

@@ -11,6 +11,7 @@ import * as z from "../../../wire/zod.ts";
 import { ROLES } from "../model/roles.ts";
 import { EVERY_MAX_S, EVERY_MIN_S, KEEP_MAX, MAP_ENTRIES_MAX, VERIFY_MAX_S } from "../model/settings.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
+import { RoleSchema } from "./sharing.ts";
 import { LossesSchema, SourceReportSchema } from "./losses.ts";
 
 export const Digest = z.string().regex(/^[0-9a-f]{64}$/, "must be 64 hexadecimal digits");
@@ -68,6 +69,8 @@ const RemoteSchema = z.object({
   /** What all hosts together may send to it, in bit/s. Missing or 0 for no limit. */
   bitrate: z.int().min(0).optional(),
   pool: FilePool,
+  /** The highest role that the remote's users get here. Missing unless this cluster is shared with it. */
+  share: RoleSchema.optional(),
   /** Whether this cluster's QEMU may load the memory of the remote's guests. */
   acceptsMemory: z.boolean().optional(),
   /** See model/trash.ts. Missing or 0: it can destroy its replicas. */
@@ -83,6 +86,8 @@ const RemoteSchema = z.object({
     /** Of the key that both clusters present. */
     keyDigest: Digest,
     hosts: RemoteHosts,
+    /** The highest role that this cluster's users get there, as of the last greeting. */
+    share: RoleSchema.optional(),
   }).optional(),
   /** Until when VMs may start without its answer. */
   downUntil: z.int().optional(),

@@ -9,6 +9,7 @@ import { ROLES } from "../model/roles.ts";
 import { Address, Digest, FilePool, RemoteHosts, SettingsSchema } from "./objects.ts";
 import { TRASH_DAYS_MAX } from "../model/trash.ts";
 import { SOURCE_STATES } from "../model/source_state.ts";
+import { RoleSchema } from "./sharing.ts";
 import { LossesSchema, SourceReportSchema } from "./losses.ts";
 
 /** Carries `<ID of the remote>.<key>`. */
@@ -46,8 +47,10 @@ export const Hello = z.object({
   hosts: RemoteHosts,
   /** Those that all of its hosts have. 0.4.0 sends none. */
   capabilities: z.array(z.string().max(64)).max(256).optional(),
-  /** In an answer: for how long it keeps what the asker deletes or overwrites. */
+  /** For how long it keeps what the other side deletes or overwrites. */
   trashDays: z.int().min(0).max(TRASH_DAYS_MAX).optional(),
+  /** The highest role that the other side's users get. */
+  share: RoleSchema.optional(),
 }).openapi("RemoteHello");
 export const Pairing = Hello.extend({ secret: Digest, key: Digest, address: Address, cluster: Uuid })
   .openapi("RemotePairing");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../../diagnostics/defect.ts";
+import { logFailure, logPeriodicFailure } from "../../../diagnostics/defect.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { Runstate } from "../../../model/enums.ts";
 import { errorDetail, errorMessage, VirtxError } from "../../../model/error.ts";
@@ -17,6 +17,8 @@ import { RemoteAdministration } from "./remotes/administration.ts";
 import { setFence } from "./remotes/fences.ts";
 import { QUESTION_MS, Remotes } from "./remotes/remotes.ts";
 import type { Site } from "./common/site.ts";
+import { SharedServers } from "./sharing/shared_servers.ts";
+import { Visitors } from "./sharing/visitors.ts";
 import { failBack } from "./source/demotion.ts";
 import { endAfterMove, enrol, unawareHosts, withdraw } from "./source/enrolment.ts";
 import { requireRightToStart } from "./source/guard.ts";
@@ -58,6 +60,8 @@ export class Replicator implements AsyncDisposable {
   readonly site: Site;
   readonly remotes: Remotes;
   readonly administration: RemoteAdministration;
+  readonly visitors: Visitors;
+  readonly sharedServers: SharedServers;
   readonly senders: Senders;
   readonly handovers: Handovers;
   readonly departures: Departures;
@@ -81,7 +85,9 @@ export class Replicator implements AsyncDisposable {
   constructor(site: Site) {
     this.site = site;
     this.remotes = new Remotes(site);
-    this.administration = new RemoteAdministration(site, this.remotes);
+    this.visitors = new Visitors(site, this.remotes);
+    this.sharedServers = new SharedServers(site, this.remotes);
+    this.administration = new RemoteAdministration(site, this.remotes, this.visitors);
     this.#twins = new Twins(site);
     this.#stateReports = new StateReports(site, this.remotes, this.#twins);
     this.sourceStates = new SourceStates(site, this.#twins);
@@ -177,6 +183,9 @@ export class Replicator implements AsyncDisposable {
     for (const code of PROBLEMS) {
       this.#reports.replace(code, new Map(faults.filter(([, fault]) => fault.code === code)));
     }
+    await this.visitors.revokeStale().catch((error) =>
+      logPeriodicFailure(this.site.log, "cannot revoke the tokens of visitors", error)
+    );
     await catchUp(this.site, own);
     for (const vm of await this.#twins.findLocal()) {
       this.#pause(vm, "pausing the twin of a VM that is at a remote");

@@ -14,7 +14,6 @@ import type { Site } from "./common/site.ts";
 import type { Sending } from "./source/senders.ts";
 import type { Summary } from "./target/replicas.ts";
 import { sourceFacts } from "../model/source_state.ts";
-import { messageAt, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
 
 /** A replication that this host looks after. */
 export interface Status extends Progress {

@@ -4,6 +4,13 @@ import { ask } from "../../../page/live/api.ts";
 
 export const REPLICATION_WEB: WebFeature = {
   sections: [{
+    path: "servers",
+    title: "All servers",
+    icon: "host",
+    needs: "all VMs",
+    before: "storage",
+    isUsed: async (signal) => (await ask("GET /remote-shares", { signal })).items.length > 0,
+  }, {
     path: "replication",
     title: "Replication",
     icon: "copy",

@@ -24,6 +24,7 @@ interface StoredRemote extends Pick<Remote, "host" | "pool" | "quota" | "bitrate
   readonly peer?: { readonly address: string };
   readonly trashDays?: number;
   readonly acceptsMemory?: boolean;
+  readonly share?: Remote["share"];
   readonly selections?: Remote["selections"];
 }
 
@@ -91,6 +92,12 @@ export function Remotes(): JSX.Element {
             quota ? `Up to ${formatSize(quota)} in ${pool}` : `In ${pool}`,
           )],
         ["Served by", ({ host }) => hostName(host)],
+        !!value?.items.some(({ share, peershare }) => share ?? peershare) &&
+        ["Sharing", ({ share, peershare }) =>
+          twoLines(
+            share ? `Its users: up to ${share} here` : "Not shared with it",
+            peershare && `Ours: up to ${peershare} there`,
+          )],
       ]}
       actions={[INVITE_REMOTE, ADD_REMOTE]}
       rowActions={(remote) => [
@@ -121,6 +128,7 @@ export function Remotes(): JSX.Element {
           may: "admin",
           run: () => edit(remote),
         },
+        { label: "Share", may: remote.state !== "invited" && "admin", run: () => share(remote) },
         {
           label: "Remove selector",
           may: remote.selections.length > 0 && "admin",
@@ -267,6 +275,31 @@ async function edit({ name }: Remote): Promise<void> {
         done: `Remote ${name} was saved.`,
       };
     },
+  });
+}
+
+async function share({ name }: Remote): Promise<void> {
+  const { spec, etag } = await readObject<StoredRemote>("GET /objects/remotes/{name}", name);
+  showForm({
+    title: `Share this cluster with ${name}`,
+    action: "Save",
+    initial: { share: spec.share ?? "none" as NonNullable<Remote["share"]> | "none" },
+    fields: () => [{
+      key: "share",
+      label: "Highest role of its users",
+      options: [["none", "Not shared"], ["viewer", "Viewer"], ["operator", "Operator"], ["admin", "Admin"]],
+    }],
+    plan: ({ share }) => ({
+      call: call("PUT /remotes/{name}", { name, body: { share } }, etag),
+      words: ["remote", "update", name, ...flags({ share })],
+      effects: share === "none"
+        ? [`The users of ${name} are signed out here, and see nothing of this cluster.`]
+        : [
+          `The users of ${name} see this cluster's VMs and problems, and sign in here with one click.`,
+          `Whoever breaks into ${name} gets the role ${share} here too.`,
+        ],
+      done: `Remote ${name} was saved.`,
+    }),
   });
 }
 

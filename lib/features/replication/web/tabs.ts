@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
+import { AllServers } from "./all_servers.tsx";
 import { ADD_REMOTE, INVITE_REMOTE, Remotes } from "./remotes.tsx";
 import { REPLICATE } from "./replica_forms.tsx";
 import { Replicas } from "./replicas.tsx";
@@ -9,6 +10,14 @@ import { REMEDIES } from "./remedies.ts";
 export const TABS: FeatureTabs = {
   remedies: REMEDIES,
   tabs: [
+    {
+      path: "servers/overview",
+      title: "All servers",
+      Screen: AllServers,
+      command: "remote overview",
+      keywords: "other shared remote server VMs problems",
+      needs: "all VMs",
+    },
     {
       path: "replication/replicas",
       title: "Replicas",

@@ -26,6 +26,8 @@ export type Site =
     | "registry"
     | "ends"
     | "hooks"
+    | "access"
+    | "problems"
   >
   & Pick<StartContext, "clock" | "log" | "health" | "fault" | "credentials">
   & VmService["primitives"]

@@ -38,8 +38,10 @@ type Settings = Pick<
 export class RemoteAdministration {
   readonly #site: Site;
   readonly #remotes: Remotes;
+  readonly #visitors: { revokeStale(): Promise<void> };
 
-  constructor(site: Site, remotes: Remotes) {
+  constructor(site: Site, remotes: Remotes, visitors: { revokeStale(): Promise<void> }) {
+    this.#visitors = visitors;
     this.#site = site;
     this.#remotes = remotes;
   }
@@ -70,6 +72,8 @@ export class RemoteAdministration {
         pool,
         quota,
         bitrate: remote.bitrate ?? 0,
+        share: await this.#remotes.shareOf(remote),
+        peershare: answer && !(answer instanceof VirtxError) ? answer.share : peer?.share,
         acceptsmemory: remote.acceptsMemory ?? false,
         trashdays: remote.trashDays ?? 0,
         peertrashdays: answer?.greeting && (answer.greeting.trashDays ?? 0),
@@ -182,11 +186,12 @@ export class RemoteAdministration {
 
   async update(
     name: string,
-    { address, select, deselect, ...settings }: z.DataOf<typeof api.RemoteUpdateOptions>,
+    { address, select, deselect, share, ...settings }: z.DataOf<typeof api.RemoteUpdateOptions>,
     mode?: Mode,
   ): Promise<void> {
     const { id } = await this.#remotes.named(name);
     await this.#requireOpenPool(settings);
+    if (share && share !== "none") await this.#requireShareable();
     const all = select ? [...(await this.#site.remotes.all(() => undefined)).values()] : [];
     const others = all.filter((remote) => remote.name !== name);
     await this.#site.remotes.change(name, (now) =>
@@ -194,7 +199,18 @@ export class RemoteAdministration {
         ...this.#withSettings(name, id, now, settings),
         peer: now.peer && { ...now.peer, address: address ?? now.peer.address },
         selections: changedSelections(now, { select, deselect }, others),
+        share: share === "none" ? undefined : share ?? now.share,
       }, mode);
+    if (share === undefined || mode?.isDryRun) return;
+    await this.#visitors.revokeStale();
+    // Otherwise the remote learns of it with the next regular greeting.
+    await orRefusal(this.#remotes.greet(await this.#remotes.named(name), { timeoutMs: GLANCE_MS }));
+  }
+
+  async #requireShareable(): Promise<void> {
+    this.#requireUpgradedHosts(LINKED_SERVERS_CAPABILITY, "--share");
+    if (!await this.#site.apiPorts.isVault?.()) return;
+    throw new VirtxError("conflict", "This server is a vault, so no other may have a way into it");
   }
 
   /** Lets VMs start without the remote's answer for a while. @throws VirtxError conflict: it answers */
@@ -225,6 +241,7 @@ export class RemoteAdministration {
       );
     }
     await remotes.change(name, () => undefined, mode);
+    if (!mode.isDryRun) await this.#visitors.revokeStale();
     await secrets.stored?.refresh();
     for (const item of secrets.stored?.items ?? []) {
       if (id && item.name.startsWith(keySecret(id))) await this.#secrets().delete(item.name, true, mode);

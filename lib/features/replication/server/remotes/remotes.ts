@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Runstate } from "../../../../model/enums.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { isSameData } from "../../../../std/json.ts";
 import { RateLimit } from "../../../../std/rate_limit.ts";
 import type * as z from "../../../../wire/zod.ts";
 import type { Standing } from "../../model/roles.ts";
@@ -123,6 +124,16 @@ export class Remotes implements Disposable {
     };
   }
 
+  /** That, with what this cluster grants the remote. */
+  async greetingFor(remote: Remote | undefined): Promise<Greeting> {
+    return { ...this.greeting, trashDays: remote?.trashDays, share: await this.shareOf(remote) };
+  }
+
+  /** The role that a remote's users get now. A cluster may have become a vault since it was shared. */
+  async shareOf(remote: Remote | undefined): Promise<Remote["share"]> {
+    return remote?.share && !await this.#site.apiPorts.isVault?.() ? remote.share : undefined;
+  }
+
   /**
    * Whether all hosts of a remote have a capability. Only a yes is cached, so an upgrade counts at once.
    * @throws VirtxError as {@link Link.call} does
@@ -131,7 +142,8 @@ export class Remotes implements Disposable {
     const known = this.#capabilities.get(id);
     if (known?.names.includes(capability) && performance.now() - known.at < CAPABILITIES_MS) return true;
     const link = await this.link(id);
-    const { capabilities = [] } = await link.call("/hello", this.greeting, Hello, { timeoutMs: QUESTION_MS });
+    const greeting = await this.greetingFor(await this.withId(id));
+    const { capabilities = [] } = await link.call("/hello", greeting, Hello, { timeoutMs: QUESTION_MS });
     this.#capabilities.set(id, { names: capabilities, at: performance.now() });
     return capabilities.includes(capability);
   }
@@ -139,17 +151,18 @@ export class Remotes implements Disposable {
   /** Exchanges greetings, which is how each cluster follows a rotation of the other's CA. */
   async greet(remote: Remote, options: CallOptions = { timeoutMs: QUESTION_MS }): Promise<Greeting> {
     const link = await this.link(remote.id);
-    const answer = await link.call("/hello", this.greeting, Hello, options);
+    const answer = await link.call("/hello", await this.greetingFor(remote), Hello, options);
     await this.learn(remote, answer);
     await this.#endConfirmation(remote);
     return answer;
   }
 
-  async learn({ name, id, peer }: Remote, { authorities, hosts }: Greeting): Promise<void> {
-    if (JSON.stringify([authorities, hosts]) === JSON.stringify([peer?.authorities, peer?.hosts])) return;
+  async learn({ name, id, peer }: Remote, { authorities, hosts, share }: Greeting): Promise<void> {
+    if (isSameData([authorities, hosts, share], [peer?.authorities, peer?.hosts, peer?.share])) return;
     await this.#site.remotes.change(
       name,
-      (now) => now?.id === id && now.peer ? { ...now, peer: { ...now.peer, authorities, hosts } } : now,
+      (now) =>
+        now?.id === id && now.peer ? { ...now, peer: { ...now.peer, authorities, hosts, share } } : now,
     );
   }
 

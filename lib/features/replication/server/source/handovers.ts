@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { unlessDefect } from "../../../../diagnostics/defect.ts";
+import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { RuntimeFacts } from "../../../../domain_xml/copies/guest_hardware.ts";
 import { Runstate } from "../../../../model/enums.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
@@ -175,8 +175,8 @@ export class Handovers {
     // A switchover that is still under way resumes the guest itself.
     if (isSettled && outcome === "resume" && record.promise?.isSuspended && !this.#controls.has(vm)) {
       if (!(await site.hypervisor.kept(vm)).managedSave) return;
-      await site.useCases.boot(vm, { cloud_init: [] }).catch(
-        unlessDefect(site.log, "cannot resume a guest", { vm }),
+      await site.useCases.boot(vm, { cloud_init: [] }).catch((error) =>
+        logFailure(site.log, "warn", "cannot resume a suspended guest", error, { vm })
       );
     }
   }

@@ -85,14 +85,14 @@ export class Transfer {
   async sendMemory(memory: Readable): Promise<void> {
     const { bytes } = memory;
     await this.call("memory", { bytes }, Done);
-    const pieces = ReadableStream.from(piecesOf({ offset: 0, length: bytes }, "fill"));
-    await this.#send({ step: "memory-data" }, memory, pieces);
+    const chunks = ReadableStream.from(piecesOf({ offset: 0, length: bytes }, "fill"));
+    await this.#send({ step: "memory-data" }, memory, chunks);
   }
 
-  async #send(to: Destination, image: Readable, pieces: AsyncIterable<Piece>): Promise<void> {
+  async #send(to: Destination, image: Readable, chunks: AsyncIterable<Piece>): Promise<void> {
     const pending: Promise<Uint8Array>[] = [];
     try {
-      for await (const batch of inBatches(pieces)) {
+      for await (const batch of inBatches(chunks)) {
         this.#o.signal.throwIfAborted();
         const reused = pending.length === BATCHES_IN_FLIGHT ? await pending.shift() : undefined;
         const buffer = reused ?? new Uint8Array(BODY_MAX_BYTES);
