@@ -13,7 +13,7 @@ const IMAGES = "/var/lib/libvirt/images";
 
 /** Each has the site that runs it, and the error if it is only counted up to a refusal. */
 const LINES: readonly (readonly [site: number, line: string, refusal?: RegExp])[] = [
-  [2, "remote update a --quota 1GiB"],
+  [2, "remote update a --quota 1GiB --accept-memory yes"],
   [1, "vm replicate web --to b --every 1d"],
   [1, "replica sync web"],
   [1, "replica verify web"],
@@ -22,14 +22,15 @@ const LINES: readonly (readonly [site: number, line: string, refusal?: RegExp])[
   [1, "remote list"],
   // The guest has no agent.
   [2, "replica test web --deadline 1s", /agent/],
-  [1, "vm switchover web --force --yes"],
+  [1, "vm switchover web --suspend --yes"],
   [1, "remote vms"],
   [1, "vm release web --yes", /still has it/],
   [2, "replica sync web"],
   [1, "replica promote web --no-start --yes"],
   [2, "replica failback web --yes"],
-  [2, "remote update a --share viewer"],
-  [1, "remote login b"],
+  [1, "remote update b --share viewer"],
+  [2, "remote overview"],
+  [2, "remote login a"],
   [1, "remote confirm-down b --yes", /answers/],
   [2, "remote fence a none --host virt1", /there is none/],
   [1, "replica delete web --yes"],
@@ -87,10 +88,24 @@ Deno.test("the routes of replication, vaults and adoption do not scan the VMs of
     await pairVault(sites);
   });
   for (const [site, line, refusal] of LINES) {
+    if (line.startsWith("vm switchover")) await desk.must("virtx vm start web");
     await count(
       line,
       () => refusal ? sites.refuses(site, `virtx ${line}`, refusal) : sites.desk(site).must(`virtx ${line}`),
     );
+    if (line.startsWith("vm switchover")) await sites.desk(2).must("virtx vm kill web --yes");
+    if (line === "remote login a") {
+      // A host that does not hold the CA sends this to one that does.
+      const { spec } = await sites.hosts.daemon(1).json<{ spec: { id: string } }>(
+        "GET",
+        "/objects/remotes/b",
+      );
+      const body = JSON.stringify({ remote: spec.id, person: "ann", role: "viewer" });
+      await count(
+        "visitors",
+        () => askAsHost(desk.host, desk.host, { method: "POST", path: "/replication/visitors", body }),
+      );
+    }
     if (line !== "replica verify web") continue;
     // A host sends these to another host of its cluster that has the VM.
     for (const [path, body] of [["releases", { isDryRun: true }], ["last-cycles", { id: uuid }]] as const) {
