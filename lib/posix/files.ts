@@ -194,6 +194,8 @@ export interface Files {
   /** See Libc. The result is for {@link unlock}, which has to be called exactly once. */
   lock(path: string): Promise<number | undefined>;
   unlock(path: string, descriptor: number): Promise<void>;
+  /** See dataExtents. */
+  dataExtents(path: string, from: number): Promise<{ readonly offset: number; readonly length: number }[]>;
   /** See punchZeros. @param descriptor from {@link lock} */
   punchZeros(path: string, descriptor: number, from: number): Promise<number | undefined>;
   /** See allocate. @param descriptor from {@link lock} */
@@ -280,6 +282,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   sync: "bulk",
   run: "program",
   activity: "bulk", // NFS flushes a file before it tells its size
+  dataExtents: "bulk",
   punchZeros: "bulk",
   allocate: "bulk",
   // Locks wait for the whole grace period of an NFS server that has restarted.

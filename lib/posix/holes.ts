@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
+import type { Range } from "../model/storage/disk_ranges.ts";
 import { openLibc } from "./open_libc.ts";
 
 const SYMBOLS = {
+  open: { parameters: ["buffer", "i32"], result: "i32", nonblocking: true },
+  close: { parameters: ["i32"], result: "i32", nonblocking: true },
   lseek: { parameters: ["i32", "i64", "i32"], result: "i64", nonblocking: true },
   pread: { parameters: ["i32", "buffer", "usize", "i64"], result: "isize", nonblocking: true },
   fallocate: { parameters: ["i32", "i32", "i64", "i64"], result: "i32", nonblocking: true },
@@ -10,6 +13,8 @@ const SYMBOLS = {
 
 /** From <unistd.h> and <linux/falloc.h>. */
 const SEEK_DATA = 3, KEEP_SIZE = 1, PUNCH_HOLE = 2;
+const SEEK_HOLE = 4;
+const READ_ONLY_CLOEXEC = 0o2_000_000;
 /** The size of a cluster of qcow2. Smaller holes would only fragment the file. */
 const BLOCK_BYTES = 65_536;
 /** How much one call reads. */
@@ -41,6 +46,40 @@ export async function punchZeros(descriptor: number, from: number): Promise<numb
     );
   }
   return length < PUNCH_STEP_BYTES ? undefined : start + PUNCH_STEP_BYTES;
+}
+
+/** How many extents one call lists. */
+const EXTENTS_MAX = 1_024;
+
+/**
+ * The next extents of a file that are not holes, from an offset on. None at the end of the file. Whatever the
+ * file system cannot tell apart counts as data.
+ * @throws VirtxError storage
+ */
+export async function dataExtents(path: string, from: number): Promise<Range[]> {
+  using library = openLibc(SYMBOLS);
+  const { open, close, lseek } = library.symbols;
+  const descriptor = await open(new TextEncoder().encode(`${path}\0`), READ_ONLY_CLOEXEC);
+  if (descriptor < 0) throw new VirtxError("storage", "it cannot be opened");
+  const seek = async (offset: number, whence: number): Promise<number> =>
+    Number(await lseek(descriptor, BigInt(offset), whence));
+  try {
+    const size = await seek(0, Deno.SeekMode.End);
+    if (size < 0) throw new VirtxError("storage", "it cannot be read");
+    const extents: Range[] = [];
+    for (let at = from; at < size && extents.length < EXTENTS_MAX;) {
+      // errno is lost on another thread, so only a hole at `at` proves that a failed search found no data.
+      const found = await seek(at, SEEK_DATA);
+      if (found < 0 && await seek(at, SEEK_HOLE) === at) break;
+      const offset = Math.max(at, found);
+      const hole = await seek(offset, SEEK_HOLE);
+      at = hole > offset ? hole : size;
+      extents.push({ offset, length: at - offset });
+    }
+    return extents;
+  } finally {
+    await close(descriptor);
+  }
 }
 
 /**

@@ -149,6 +149,18 @@ export class Layers {
     return await this.#files.readStart(await this.#at(path), bytes, offset);
   }
 
+  /** The parts of a file that are not holes. */
+  async *extents(path: string): AsyncGenerator<{ readonly offset: number; readonly length: number }> {
+    const file = await this.#at(path);
+    for (let from = 0;;) {
+      const extents = await this.#files.dataExtents(file, from);
+      const last = extents.at(-1);
+      if (last === undefined) return;
+      yield* extents;
+      from = last.offset + last.length;
+    }
+  }
+
   /** See PoolRoom.requireSpare. @throws no_space */
   async requireRoom(beside: string, neededMiB: number): Promise<void> {
     const { room } = this.#o;

@@ -28,6 +28,7 @@ const OPTIONS = {
   ),
   force: flag("Power off a guest that may be shut down and does not obey").default(false),
   ignore_memory: flag("Also use hosts that lack the memory, if no other fits").optional(),
+  copy_disks: flag("Take disks in local pools along, and bring them back with the resume").optional(),
   reboot: flag("Reboot the host if no guest is left, and resume it afterwards").default(false),
 };
 

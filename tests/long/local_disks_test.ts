@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Live migration that takes disks along from a pool that each host has for itself. */
+/** Migration that takes disks along from a pool that each host has for itself. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { ageRecords } from "../lab/support/age_records.ts";
@@ -125,6 +125,76 @@ Deno.test("local disks migrate with their snapshots: memory, branches and a reta
   assert.match(await revert("a"), /resumed from its memory/);
   for (const name of ["first", "branch"]) await revert(name);
   await vm.flatten();
+});
+
+Deno.test("a VM that is off takes its local disks along, and so does a drain", async (t) => {
+  const step = dependentSteps(t);
+  await using drives = new Drives();
+  await using lab = await TestLab.up({ hosts: 2 });
+  for (const n of [1, 2]) await drives.mount(lab, n);
+  await using cluster = await LabCluster.start(lab);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`, {
+    more: "--firmware uefi --tpm",
+  });
+  await vm.write(20);
+  const first = vm.content;
+  await vm.must("snapshot create first");
+  await vm.write(20);
+  await vm.must("vm kill --yes");
+  await one.must(
+    `virtx vm create --name sparse --host virt1 --memory 64MiB --disk ${POOL}/sparse.raw,size=1MiB`,
+  );
+  await one.must(
+    `truncate -s 1T ${POOL}/sparse.raw; qemu-io -f raw -c 'write -P 7 500G 64k' ${POOL}/sparse.raw`,
+  );
+
+  await step("a kill leaves it on its host, and nothing on the target", async () => {
+    await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "migrate.prepared" } });
+    await one.shows("virtx vm migrate known --copy-disks --dry-run && echo fits", /^fits$/m);
+    await vm.must("vm migrate --copy-disks --no-wait");
+    await cluster.daemon(1).says("halted at a fault point");
+    await cluster.killDaemon(1);
+    await cluster.startDaemon(1);
+    await one.shows("ls /vms/xml/*/.migrations/*.json", NONE);
+    assert.equal(await two.must(FILES), "");
+    await vm.check("where it was");
+  });
+
+  await step("it arrives with its snapshot, and holes stay holes", async () => {
+    const files = await one.must(FILES);
+    await one.must("virtx vm migrate known sparse --copy-disks");
+    vm.at = 2;
+    await vm.check("after the migration");
+    await one.shows(FILES, NONE);
+    assert.equal(await two.must(FILES), files);
+    assert.equal(await two.must(`stat -c %s ${POOL}/sparse.raw`), `${2 ** 40}\n`);
+    await two.must(`qemu-io -f raw -c 'read -P 7 500G 64k' -c 'read -P 0 0 1M' ${POOL}/sparse.raw`);
+    await vm.must("snapshot revert first --yes");
+    vm.content = first;
+    await vm.must("vm start");
+    await vm.write();
+  });
+
+  await step(
+    "a drain takes the running and the stopped VM along, and the resume brings them back",
+    async () => {
+      assert.match((await two.sh("virtx host drain virt2 --dry-run")).stdout, /--copy-disks/);
+      assert.equal(
+        (await two.must("virtx host drain virt2 --copy-disks --dry-run")).match(/moved/g)?.length,
+        2,
+      );
+      await two.must("virtx host drain virt2 --copy-disks --postcopy --yes");
+      vm.at = 1;
+      await vm.write();
+      await vm.check("after the drain");
+      await two.shows(FILES, NONE);
+      await two.must("virtx host resume virt2");
+      vm.at = 2;
+      await vm.check("after the resume");
+      await one.shows(FILES, NONE);
+    },
+  );
 });
 
 Deno.test("no fault in a migration with local disks loses data, or leaves a copy that could be used", async (t) => {

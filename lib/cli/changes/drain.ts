@@ -47,6 +47,7 @@ export function drainOptions(input: Input): DrainOptions {
     shutdown: input.flag("shutdown"),
     force: input.flag("force"),
     ...input.flag("ignore-memory") && { ignore_memory: true },
+    ...input.flag("copy-disks") && { copy_disks: true },
     reboot: input.flag("reboot"),
   };
 }

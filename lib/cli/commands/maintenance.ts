@@ -14,6 +14,7 @@ const DRAIN_FLAGS: readonly Flag[] = [
     summary: "Allow post-copy for guests that write too fast; a failure then loses the guest",
   },
   { name: "ignore-memory", summary: "Also use hosts that lack the memory, if no other fits" },
+  { name: "copy-disks", summary: "Also move VMs with disks in local pools, by copying those" },
   {
     name: "deadline",
     value: "<time>",

@@ -200,7 +200,7 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
     description: "A running VM keeps running while it moves (live migration). For a stopped VM, only the " +
       "definition moves. Without --host, the best suitable host is chosen. --dry-run shows the answer " +
       "of each host, and exits with 1 if none can take the VM. Ctrl-C asks whether to cancel.\n\nWith " +
-      "--copy-disks, a running VM migrates with its local disks. That takes as long as sending their " +
+      "--copy-disks, a VM migrates with its local disks. That takes as long as sending their " +
       "data, and what the guest writes meanwhile. --bandwidth then limits each disk, too. The VM cannot " +
       "be changed meanwhile, and the old files go into the trash.\n\nAn openSUSE/virtx host cannot be " +
       "checked completely; the dry run shows the rest as warnings. Such a host is only chosen if you " +

@@ -9,12 +9,16 @@ import { entryOf, HARDWARE_FIELDS } from "../vm_fields.ts";
 export const BACKUP_POOLS_CAPABILITY = "backup_pools";
 export const ISOLATION_CAPABILITY = "isolation";
 
+export const COLD_COPIES_CAPABILITY = "cold_copies";
+
 /** The capabilities of the core. */
 export const CORE_CAPABILITIES: readonly { readonly name: string; readonly securedOnly?: true }[] = [
   // It takes the requests by which a client lets a rolling reboot continue.
   { name: "attended_reboot" },
   // It creates no disk in a pool that is only for backups.
   { name: BACKUP_POOLS_CAPABILITY },
+  // It copies the local disks of a VM that is off, also in a drain.
+  { name: COLD_COPIES_CAPABILITY },
   // It takes no new VMs while it is cordoned, and places none on cordoned hosts.
   { name: "cordon" },
   // It creates and restores VMs with several threads per core.

@@ -26,6 +26,8 @@ export interface DrainOptions {
   readonly force: boolean;
   /** Whether hosts that lack the memory are used too. Earlier versions refuse the field. */
   readonly ignore_memory?: boolean | undefined;
+  /** Whether VMs take their local disks along. Earlier versions refuse the field. */
+  readonly copy_disks?: boolean | undefined;
   /** Whether the host reboots if no guest is left, and resumes by itself afterwards. */
   readonly reboot: boolean;
 }

@@ -22,9 +22,13 @@ export function validateMigrateOptions(options: VmMigrateOptions): readonly Fiel
     "must be false if post-copy is allowed",
   );
   if (options.migration_type === MigrationType.cold) {
-    issues.check(!options.copy_disks, "copy_disks", "must be false for a cold migration: only QEMU copies");
     for (const field of ["deadline", "bandwidth", "connections"] as const) {
-      issues.check(options[field] === 0, field, "must be 0 for a cold migration, which sends no memory");
+      const isUsed = field === "bandwidth" && options.copy_disks === true;
+      issues.check(
+        isUsed || options[field] === 0,
+        field,
+        "must be 0 for a cold migration, which sends no memory",
+      );
     }
   }
   return issues.found;

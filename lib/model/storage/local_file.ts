@@ -2,7 +2,7 @@
 import type { LocalDisk } from "../vm.ts";
 
 /**
- * A file that a migration takes along. QEMU mirrors those that the guest writes to. The files of snapshots
+ * A file that a migration takes along. QEMU mirrors those that the guest writes to. All others
  * are sent before, byte for byte: their `target` is empty, and `bytes` is their length.
  */
 export interface LocalFile extends LocalDisk {

@@ -55,9 +55,10 @@ function DrainDialog(props: MaintenanceProps) {
   const { checkbox, ...memory } = useMemoryOverride();
   const [shutdown, setShutdown] = useState(false);
   const [force, setForce] = useState(false);
+  const [copiesDisks, setCopiesDisks] = useState(false);
   const stops = shutdown ? { shutdown, force } : {};
-  const body = { ...memory.body, ...stops };
-  const words = [...memory.words, ...flags(stops)];
+  const body = { ...memory.body, ...stops, ...copiesDisks && { copy_disks: true } };
+  const words = [...memory.words, ...flags({ ...stops, "copy-disks": copiesDisks })];
   const { value, error } = useAnswer(
     [uuid, body],
     (signal) => ask("POST /hosts/{uuid}/drain?dry_run=true", { uuid, body, signal }),
@@ -75,6 +76,9 @@ function DrainDialog(props: MaintenanceProps) {
         {vms?.length === 0 && <p class="muted">It has no VMs.</p>}
         <ul class="steps">{vms?.map((vm) => <Outcome key={vm.vm} {...vm} />)}</ul>
         {checkbox(vms?.some(({ reason }) => reason.includes("memory")) ?? false)}
+        {(copiesDisks || vms?.some(({ reason }) => reason.includes("--copy-disks"))) && (
+          <Check value={copiesDisks} set={setCopiesDisks}>Copy the disks in local pools</Check>
+        )}
         {(shutdown || vms?.some(({ reason }) => reason.includes("--shutdown"))) && (
           <Check value={shutdown} set={setShutdown}>Shut down VMs that cannot move</Check>
         )}

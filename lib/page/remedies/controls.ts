@@ -106,7 +106,7 @@ export const CORE_CONTROLS: RemedyControls = {
   "vm kill": vmAction(ACTIONS.kill),
   "vm migrate --copy-disks": onVm(
     "Migrate with disks",
-    { ...ACTIONS.migrate, states: [Runstate.running] },
+    { ...ACTIONS.migrate, states: [Runstate.running, Runstate.poweroff] },
     migrateWithDisks,
   ),
   "vm modernize": vmAction(ACTIONS.modernize),

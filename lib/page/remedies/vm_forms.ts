@@ -110,7 +110,7 @@ export function migrateWithDisks(vm: VmRow): void {
         "--copy-disks",
         ...flags({ host: host && cluster.hostName(host) }),
       ],
-      effects: ["Its local disks are copied while it keeps running."],
+      effects: ["Its local disks are copied, and a guest keeps running. The old files go to the trash."],
       done: `${vm.name} was migrated.`,
     }),
   });

@@ -8,7 +8,7 @@ import { COLD_MIGRATION, type MigrationVerdict, type VmMigrateOptions } from "..
 import { Mutex } from "../../std/mutex.ts";
 import { Semaphore } from "../../std/semaphore.ts";
 import { type EntryChange, Final, type Job } from "./job.ts";
-import { noTarget, objectionToShutdown, permissionsOf } from "./policy.ts";
+import { noTarget, objectionToShutdown, permissionsOf, targetsFor } from "./policy.ts";
 import type { DrainedHost, OwnVm } from "./ports.ts";
 
 /** How often a step is tried that may succeed later. */
@@ -200,7 +200,8 @@ export class Evacuation {
       // A VM that the drain has shut down must get its new host, also after the deadline.
       if (job.leftMs <= 0 && state === "migrating") throw new Final(job.late);
       const busy = this.#busyTargets();
-      const best = bestOf(await this.#host.targets(vm, !isOff(own), job.drain.options.ignore_memory), tried);
+      const { verdicts, copiesDisks } = await targetsFor(this.#host, vm, !isOff(own), job.drain.options);
+      const best = bestOf(verdicts, tried);
       const target = best.find((host) => !this.#busyTargets().includes(host));
       if (target === undefined) {
         await job.until(() => this.#busyTargets().join() !== busy.join(), Math.max(job.leftMs, BUTTON_MS));
@@ -208,7 +209,7 @@ export class Evacuation {
       }
       tried.add(target);
       await job.update(vm, { state, host: target });
-      return await this.#host.migrate(vm, this.#optionsFor(own, target), job.drain.by);
+      return await this.#host.migrate(vm, this.#optionsFor(own, target, copiesDisks), job.drain.by);
     }
   }
 
@@ -220,11 +221,16 @@ export class Evacuation {
     );
   }
 
-  #optionsFor(own: OwnVm, host: string): VmMigrateOptions {
+  #optionsFor(own: OwnVm, host: string, copiesDisks: boolean): VmMigrateOptions {
     const { drain: { options }, leftMs } = this.#job;
-    const target = { host, ...options.ignore_memory && { ignore_memory: true } };
+    const target = {
+      host,
+      ...options.ignore_memory && { ignore_memory: true },
+      ...copiesDisks && { copy_disks: true, bandwidth: options.bandwidth },
+    };
     if (isOff(own)) return { ...COLD_MIGRATION, ...target };
-    const { postcopy, restart } = permissionsOf(own, options);
+    const { postcopy: mayPostCopy, restart } = permissionsOf(own, options);
+    const postcopy = mayPostCopy && !copiesDisks;
     // A guest that may be shut down needs time for that.
     const reservedMs = restart ? Math.min(leftMs / 2, SHUTDOWN_MS) : 0;
     return {

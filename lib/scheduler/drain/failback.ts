@@ -89,8 +89,12 @@ export class Failback {
       throw new VirtxError("host_unavailable", msg`its host does not answer`);
     }
     // Nothing is urgent, so nothing is risked: no post-copy, and no shutdown.
-    const body: VmMigrateOptions = isOff(found) ? { ...COLD_MIGRATION, host: host.uuid } : {
+    const target = {
       host: host.uuid,
+      ...options.copy_disks && { copy_disks: true, bandwidth: options.bandwidth },
+    };
+    const body: VmMigrateOptions = isOff(found) ? { ...COLD_MIGRATION, ...target } : {
+      ...target,
       migration_type: MigrationType.live,
       deadline: Math.ceil(job.leftMs / 1_000),
       convergence: ["downtime", "throttle", "giveup"],

@@ -40,12 +40,26 @@ export async function objectionToShutdown(
   try {
     if (!await host.isPersistent(vm.uuid)) return msg`it has no definition, so a shutdown would delete it`;
     if (stayOff) return undefined;
-    const [best] = await host.targets(vm.uuid, false, options.ignore_memory);
+    const { verdicts: [best] } = await targetsFor(host, vm.uuid, false, options);
     return best?.fits ? undefined : msg`no host could start it either, and it may not stay off (--shutdown)`;
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     return msg`it was not shut down: ${reasonOf(error)}`;
   }
+}
+
+/**
+ * The hosts for a VM. Its disks are only copied if no host fits otherwise, since that rules out post-copy.
+ */
+export async function targetsFor(
+  host: Pick<DrainedHost, "targets">,
+  vm: string,
+  isLive: boolean,
+  { ignore_memory, copy_disks }: DrainOptions,
+): Promise<{ readonly verdicts: readonly MigrationVerdict[]; readonly copiesDisks: boolean }> {
+  const verdicts = await host.targets(vm, isLive, { ignore_memory });
+  if (!copy_disks || verdicts.some(({ fits }) => fits)) return { verdicts, copiesDisks: false };
+  return { verdicts: await host.targets(vm, isLive, { ignore_memory, copy_disks }), copiesDisks: true };
 }
 
 /** Why none of these hosts takes a VM. */

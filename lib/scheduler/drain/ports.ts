@@ -45,7 +45,11 @@ export interface DrainedHost {
   /** Whether a guest still exists after it has shut down. */
   isPersistent(vm: string): Promise<boolean>;
   /** The best host first. A VM that runs can be asked about a cold migration, too. */
-  targets(vm: string, isLive: boolean, ignoresMemory?: boolean): Promise<readonly MigrationVerdict[]>;
+  targets(
+    vm: string,
+    isLive: boolean,
+    options: Pick<VmMigrateOptions, "ignore_memory" | "copy_disks">,
+  ): Promise<readonly MigrationVerdict[]>;
   /** Resolves when the migration has begun. */
   migrate(vm: string, options: VmMigrateOptions, by: string): Promise<{ readonly ended: Promise<unknown> }>;
   /** Until this is disposed, high availability does not take the end of the guest for its owner's wish. */

@@ -7,7 +7,7 @@ import { isRule, type PlacementHost, type PlacementVm } from "../../placement/fa
 import { Placement } from "../../placement/placement.ts";
 import { inOrder, isOff, waiting } from "./evacuation.ts";
 import { changedEntry, type EntryChange, reasonOf } from "./job.ts";
-import { noTarget, objectionToShutdown } from "./policy.ts";
+import { noTarget, objectionToShutdown, targetsFor } from "./policy.ts";
 import type { DrainedHost, OwnVm } from "./ports.ts";
 
 const DRAINED = { code: "maintenance", message: "it is being drained" };
@@ -31,7 +31,7 @@ export async function preview(
     isLive: boolean,
   ): Promise<{ target?: string; reason: MessageLike }> => {
     try {
-      const verdicts = await host.targets(uuid, isLive, options.ignore_memory);
+      const { verdicts } = await targetsFor(host, uuid, isLive, options);
       const needs = known.get(uuid);
       if (needs === undefined) return { reason: msg`its definition is not known` };
       const asked = new Set(verdicts.map(({ host }) => host));

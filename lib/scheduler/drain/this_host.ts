@@ -71,10 +71,10 @@ export function thisHost(
     departures: () => vms.migrations.departures(),
     lastFailure: async (vm) => (await vms.migration(vm)).reason,
     isPersistent: async (vm) => (await vms.lookAt(vm)).persistent,
-    targets: (vm, isLive, ignore_memory) =>
+    targets: (vm, isLive, options) =>
       isLive
-        ? vms.migrationTargets(vm, { ...COLD_MIGRATION, migration_type: MigrationType.live, ignore_memory })
-        : vms.coldTargets(vm, ignore_memory),
+        ? vms.migrationTargets(vm, { ...COLD_MIGRATION, migration_type: MigrationType.live, ...options })
+        : vms.coldTargets(vm, options),
     async migrate(vm, options, by) {
       const { done, goesOn } = operate("VmMigrate", vm, by, async (control) => {
         const { ended } = await vms.migrate(vm, options, control);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The source's part in a live migration that takes local disks along. */
+/** The source's part in a migration that takes local disks along. */
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { layersOver, plainImageProblem } from "../../domain_xml/checks/disk_files.ts";
 import { guestTarget } from "../../domain_xml/live/plan.ts";
@@ -15,7 +15,7 @@ import { isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
 import { chainsIn, readTree } from "../../domain_xml/copies/snapshots.ts";
 import { chainOf, topOf } from "../../model/storage/snapshot_tree.ts";
 import { msg } from "../../model/message.ts";
-import { measureSnapshotFiles } from "./snapshot_files.ts";
+import { measureFile, measureSnapshotFiles } from "./sent_files.ts";
 import { tablesMiB } from "../../storage/pool_room.ts";
 
 /** The files in local pools that a VM writes to. */
@@ -24,8 +24,9 @@ export function localDisksIn(storage: Pick<Storage, "pools">, xml: string): read
 }
 
 /**
- * Measures the local disks of a guest, and the files of their snapshots.
- * @param isScanSafe whether its QEMU is proven to track writes while a mirror scans a disk
+ * Measures the local disks of a VM, and the files of their snapshots.
+ * @param live the XML of its guest, or its definition if it is off
+ * @param guest.isScanSafe whether its QEMU is proven to track writes while a mirror scans a disk
  * @throws VirtxError conflict: one cannot be copied
  */
 export async function measureLocalDisks(
@@ -33,7 +34,7 @@ export async function measureLocalDisks(
   live: string,
   definition: string,
   def: Vmdef,
-  isScanSafe: boolean,
+  guest: { readonly isScanSafe: boolean } | undefined,
 ): Promise<readonly LocalFile[]> {
   const disks: LocalFile[] = [];
   const tree = readTree(definition);
@@ -54,11 +55,12 @@ export async function measureLocalDisks(
           msg`it is linked to an image; [virtx vm move-disk] makes it complete`,
         );
       }
+      if (guest === undefined) return void disks.push(await measureFile(storage.layers, top, isThick(top)));
       const target = guestTarget(live, path) ?? "";
       if (target === "") throw new VirtxError("conflict", msg`libvirt has no name for it`);
       const thick = isThick(top);
       // All of a raw disk counts as data, so its scan can miss nothing.
-      const isCopiedWhole = !isScanSafe && format !== "raw";
+      const isCopiedWhole = !guest.isScanSafe && format !== "raw";
       const ownMiB = base && !isCopiedWhole ? await storage.layers.physicalMiB(top) : physicalMiB;
       // A whole copy has the holes as zeros, which in qcow2 only take tables.
       const tables = isCopiedWhole ? tablesMiB(toMiB(bytes)) : 0;

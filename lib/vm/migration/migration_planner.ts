@@ -325,7 +325,7 @@ function leftLocal({ uncopied }: MigrationRequest, { obstacles }: MigrationVerdi
   const lacking = obstacles.filter(({ code }) => code === "disk_missing" || code === "disk_other");
   if (!uncopied.some((path) => lacking.some(({ message }) => message.includes(path)))) return [];
   return [
-    against("disk_local", msg`a running VM can take its local disks along ([virtx vm migrate --copy-disks])`),
+    against("disk_local", msg`it can take its local disks along ([virtx vm migrate --copy-disks])`),
   ];
 }
 

@@ -101,7 +101,7 @@ export async function describeForTarget(
       xml,
       definition,
       def,
-      await hypervisor.mirrorSafety.isProven(uuid, xml),
+      live ? { isScanSafe: await hypervisor.mirrorSafety.isProven(uuid, xml) } : undefined,
     )
     : [];
   for (const { path } of copied) named.delete(path);
@@ -183,7 +183,7 @@ export async function describeForTarget(
       ),
       ...Object.keys(retainedIn(definition)).filter((path) => !copiesDisks && storage.pools.isLocal(path))
         .map((path) =>
-          msg`snapshots of disk "${path}" in a local pool; delete them first, or migrate it live with
+          msg`snapshots of disk "${path}" in a local pool; delete them first, or migrate it with
             [virtx vm migrate --copy-disks]`
         ),
       ...live

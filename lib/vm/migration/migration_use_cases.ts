@@ -34,7 +34,7 @@ import type { BegunMigration } from "../interfaces/use_cases.ts";
 import type { BackupRuns } from "../local/backup_runs.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { CloneBases } from "../ownership/clone_bases.ts";
-import { beginCopies } from "./disk_copies.ts";
+import { beginCopies, localDisksIn } from "./disk_copies.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
 import { lastMigration, reasonOfEnd, remainder } from "./migration_progress.ts";
@@ -46,7 +46,7 @@ export interface MigrationUseCasesOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly inventory: Inventory;
-  readonly storage: Pick<Storage, "arriving" | "disks" | "trash">;
+  readonly storage: Pick<Storage, "arriving" | "disks" | "pools" | "trash">;
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly planner: MigrationPlanner;
@@ -206,6 +206,9 @@ export class MigrationUseCases {
     await this.#o.attachments.leave(domain, options.migration_type === MigrationType.live, DRY_RUN);
     const verdicts = await planner.verdicts(uuid, domain.xml, options);
     const [best] = verdicts;
+    if (best?.fits && options.copy_disks && localDisksIn(this.#o.storage, domain.xml).length > 0) {
+      await this.#o.cloneBases.requireNone(domain, "migrate");
+    }
     if (isDryRun && best?.fits) await this.#effects(uuid, def, best.host);
     return verdicts;
   }
@@ -216,12 +219,15 @@ export class MigrationUseCases {
   }
 
   /** Which hosts could take a VM if it were off, the best one first. The VM may still run. */
-  async coldTargets(uuid: string, ignoresMemory?: boolean): Promise<readonly MigrationVerdict[]> {
+  async coldTargets(
+    uuid: string,
+    options: Pick<VmMigrateOptions, "ignore_memory" | "copy_disks">,
+  ): Promise<readonly MigrationVerdict[]> {
     const { vms, work, planner } = this.#o;
     const domain = await vms.require(uuid, "migrate", [...ACTIVE, ...OFF]);
     readable(domain, "migrate");
     await work.requireStorage(vms.what(uuid, "migrate"));
-    return await planner.verdicts(uuid, domain.xml, { ...COLD_MIGRATION, ignore_memory: ignoresMemory });
+    return await planner.verdicts(uuid, domain.xml, { ...COLD_MIGRATION, ...options });
   }
 
   async info(uuid: string): Promise<MigrationInfo> {

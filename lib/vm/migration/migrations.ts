@@ -29,7 +29,7 @@ import { isLive } from "./migration_settlement.ts";
 import { MigrationSettler, type MigrationSettlerOptions } from "./migration_settler.ts";
 import { isLimitedByRekeying, type Rekeying } from "./rekeying.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import { sendSnapshotFiles } from "./snapshot_files.ts";
+import { sendFiles } from "./sent_files.ts";
 
 /** Dependencies of {@link Migrations}. */
 export interface MigrationsOptions extends MigrationSettlerOptions, LagReportOptions {
@@ -304,7 +304,7 @@ export class Migrations implements AsyncDisposable {
     const signal = AbortSignal.any([abort.signal, AbortSignal.timeout(timeoutMs)]);
     await this.#o.peers.copies(target, vm, "create", signal);
     const stopped = AbortSignal.any([abort.signal, this.#stopped.signal]);
-    await sendSnapshotFiles(this.#o.storage, run.record, {
+    await sendFiles(this.#o.storage, run.record, {
       signal: stopped,
       send: (chunk) => this.#o.peers.sendChunk(target, vm, chunk, stopped),
       onProgress: (dataProcessed, dataTotal, timeElapsedMs) => {

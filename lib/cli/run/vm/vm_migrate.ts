@@ -3,6 +3,7 @@ import { requestFor } from "../../../client/routes.ts";
 import type { VmItem } from "../../../client/vms.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { MigrationType } from "../../../model/enums.ts";
+import { COLD_COPIES_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { CONVERGENCE_MEASURES, type ConvergenceMeasure, type VmMigrateOptions } from "../../../model/vm.ts";
 import { changeEach } from "../../changes/bulk.ts";
@@ -27,13 +28,18 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("abort")) return await changeEach(bulk, aborting);
   const target = input.string("host");
   const host = target === undefined ? "" : (await directory.host(target)).uuid;
+  // Older hosts refuse the field for a VM that is off, even if it has no local disk.
+  const copiesCold = input.flag("copy-disks") && vms.some((vm) => typeOf(vm, input) === MigrationType.cold) &&
+    (await cluster.hosts()).every(({ capabilities }) =>
+      capabilities?.includes(COLD_COPIES_CAPABILITY) ?? true
+    );
   if (input.flag("dry-run")) {
     let fits = true;
     for (const vm of vms) {
       if (vms.length > 1 && isForPeople(context.options.format)) context.out.line(`${sanitize(vm.name)}:`);
       const verdicts = await cluster.call("POST /vms/{uuid}/runstate/migrate?dry_run=true", {
         uuid: vm.uuid,
-        body: options(vm, host, input),
+        body: options(vm, host, input, copiesCold),
       });
       await context.printer.list({
         ...VERDICT_VIEW,
@@ -48,7 +54,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }
     return fits ? ExitCode.ok : ExitCode.refused;
   }
-  return await changeEach(bulk, (vm) => migrating(vm, options(vm, host, input), directory.hostName));
+  return await changeEach(
+    bulk,
+    (vm) => migrating(vm, options(vm, host, input, copiesCold), directory.hostName),
+  );
 }
 
 function aborting(vm: VmItem): Change {
@@ -61,9 +70,10 @@ function aborting(vm: VmItem): Change {
   };
 }
 
-function options(vm: VmItem, host: string, input: Input): VmMigrateOptions {
+function options(vm: VmItem, host: string, input: Input, copiesCold: boolean): VmMigrateOptions {
   const deadline = input.string("deadline");
   const migration_type = typeOf(vm, input);
+  const bandwidth = sizeOf(input.string("bandwidth"), "--bandwidth") ?? 0;
   const isCold = migration_type === MigrationType.cold;
   return {
     host,
@@ -71,12 +81,14 @@ function options(vm: VmItem, host: string, input: Input): VmMigrateOptions {
     convergence: measures(input.string("converge")),
     ...input.flag("ignore-memory") && { ignore_memory: true },
     // Some of several VMs can be off. The options for sending memory do not apply to them.
-    ...(isCold ? { deadline: 0, bandwidth: 0, connections: 0 } : {
-      deadline: deadline === undefined ? 0 : Math.ceil(parseDuration(deadline, "--deadline") / 1000),
-      bandwidth: sizeOf(input.string("bandwidth"), "--bandwidth") ?? 0,
-      connections: countOf(input.string("connections"), "--connections") ?? 0,
-      ...input.flag("copy-disks") && { copy_disks: true },
-    }),
+    ...(isCold
+      ? { deadline: 0, bandwidth: 0, connections: 0, ...copiesCold && { copy_disks: true, bandwidth } }
+      : {
+        deadline: deadline === undefined ? 0 : Math.ceil(parseDuration(deadline, "--deadline") / 1000),
+        bandwidth,
+        connections: countOf(input.string("connections"), "--connections") ?? 0,
+        ...input.flag("copy-disks") && { copy_disks: true },
+      }),
   };
 }
 

@@ -31,7 +31,7 @@ export interface ArrivingDisksOptions {
 }
 
 /**
- * The files into which a live migration copies disks from a local pool of another host. Each has the path
+ * The files into which a migration copies disks from a local pool of another host. Each has the path
  * that it had there, and a second name until its guest has arrived (see {@link Creation}). That name only
  * depends on the VM. So it tells at any later time that the copy is unfinished, without any record.
  */

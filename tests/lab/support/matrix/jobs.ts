@@ -73,7 +73,7 @@ export const JOBS = {
 
   async "Migrate"(vm) {
     const other = vm.site.hosts.find((host) => host !== vm.host) ?? assert.fail();
-    await vm.virtx(`vm migrate VM --host ${other}${vm.isLocal && vm.isRunning ? " --copy-disks" : ""}`);
+    await vm.virtx(`vm migrate VM --host ${other}${vm.isLocal ? " --copy-disks" : ""}`);
     vm.host = other;
   },
 

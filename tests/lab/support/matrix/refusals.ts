@@ -37,14 +37,6 @@ const REFUSALS: readonly Refusal[] = [
     message: /qcow2/,
   },
   {
-    job: "Migrate",
-    kinds: ["adopted"],
-    state: "stopped",
-    reason: "libvirt copies local disks only in a live migration",
-    instead: "Start it, or move the disk",
-    message: /local/,
-  },
-  {
     job: "Snapshot and revert",
     kinds: ["LVM"],
     reason: "LVM snapshots tie a volume to one host",

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The files of snapshots in local pools. libvirt only copies the layer that the guest writes to. */
+/** The files in local pools that virtxd sends itself. libvirt only copies a layer that a guest writes to. */
 import { Buffer } from "node:buffer";
 import { mayBeUnfinished, readTree } from "../../domain_xml/copies/snapshots.ts";
 import { VirtxError } from "../../model/error.ts";
 import { mention, msg } from "../../model/message.ts";
 import { CHUNK_BYTES, type FileChunk, isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
+import type { Range } from "../../model/storage/disk_ranges.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { MigrationRecord } from "../../registry/migration_record.ts";
@@ -30,11 +31,20 @@ export async function measureSnapshotFiles(
       msg`the files of a deleted snapshot are not merged yet; try again later`,
     );
   }
-  const files = await Array.fromAsync(paths, async (path) => {
-    const bytes = await layers.length(path);
-    return { path, target: "", bytes, thick: isThick(path), neededMiB: toMiB(bytes) };
-  });
+  const files = await Array.fromAsync(paths, (path) => measureFile(layers, path, isThick(path)));
   return files.filter(({ bytes }) => bytes > 0); // not every snapshot has memory or UEFI variables
+}
+
+export async function measureFile(
+  layers: Storage["layers"],
+  path: string,
+  thick: boolean,
+): Promise<LocalFile> {
+  const bytes = await layers.length(path);
+  let dataBytes = 0;
+  // A file system that compresses would make the space on it too small a measure.
+  if (!thick && bytes > 0) { for await (const { length } of layers.extents(path)) dataBytes += length; }
+  return { path, target: "", bytes, thick, neededMiB: toMiB(thick ? bytes : dataBytes) };
 }
 
 export interface Transfer {
@@ -44,33 +54,33 @@ export interface Transfer {
 }
 
 /** Fills the empty files that the target has created. @throws VirtxError conflict: one has changed */
-export async function sendSnapshotFiles(
+export async function sendFiles(
   { layers, contents }: Pick<Storage, "layers" | "contents">,
   { source, copies, options: { bandwidth } }: MigrationRecord,
   { send, onProgress, signal }: Transfer,
 ): Promise<void> {
   const files = copies?.disks.filter((file) => !isMirrored(file)) ?? [];
   if (copies === undefined || files.length === 0) return;
-  const totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
+  const totalBytes = files.reduce((sum, { neededMiB }) => sum + neededMiB * 2 ** 20, 0);
   const zeros = new Uint8Array(CHUNK_BYTES);
   const begun = performance.now();
   let doneBytes = 0;
-  await onStorage(msg`Cannot copy its snapshots`, async () => {
+  await onStorage(msg`Cannot copy its files`, async () => {
     const stamps = await Array.fromAsync(files, ({ path }) => contents.stamp(path));
-    for (const { path, bytes, thick } of files) {
-      for (let offset = 0; offset < bytes; offset += CHUNK_BYTES) {
+    for (const file of files) {
+      const { path, bytes, thick } = file;
+      for await (const { offset, length } of chunksOf(layers, file)) {
         signal.throwIfAborted();
         const readAt = performance.now();
-        const length = Math.min(CHUNK_BYTES, bytes - offset);
         const data = await layers.read(path, offset, length);
         if (data.length !== length) throw changed(path);
         // The last chunk gives the copy its length.
-        if (thick || offset + length === bytes || Buffer.compare(data, zeros) !== 0) {
+        if (thick || offset + length === bytes || Buffer.compare(data, zeros.subarray(0, length)) !== 0) {
           await send({ source, id: copies.id, path, offset, data });
           const dueAt = readAt + (bandwidth > 0 ? 1_000 * length / (bandwidth * 2 ** 20) : 0);
           await delay(Math.max(0, dueAt - performance.now()), signal);
         }
-        doneBytes += length;
+        doneBytes = Math.min(totalBytes, doneBytes + length);
         onProgress(doneBytes, totalBytes, performance.now() - begun);
       }
     }
@@ -80,6 +90,21 @@ export async function sendSnapshotFiles(
       }
     }
   });
+}
+
+/** All of a thick file. Of another, what is not a hole, and its last byte. */
+async function* chunksOf(
+  layers: Storage["layers"],
+  { path, bytes, thick }: LocalFile,
+): AsyncGenerator<Range> {
+  let end = 0;
+  for await (const extent of thick ? [{ offset: 0, length: bytes }] : layers.extents(path)) {
+    end = extent.offset + extent.length;
+    for (let offset = extent.offset; offset < end; offset += CHUNK_BYTES) {
+      yield { offset, length: Math.min(CHUNK_BYTES, end - offset) };
+    }
+  }
+  if (end < bytes) yield { offset: bytes - 1, length: 1 };
 }
 
 function changed(path: string): VirtxError {
