@@ -9,9 +9,9 @@ import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import { TempDir } from "../../tests/support/temp_dir.ts";
 import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
 import { RUNTIME_FLAGS } from "../build/runtime_flags.ts";
-import { until } from "../lab/until.ts";
 import { atMost, atMostTimes, type Bench } from "./row.ts";
 import { cpuMs } from "./support/cpu_time.ts";
+import { editNoticedS } from "./support/virsh_edit.ts";
 
 const FEW = 10;
 const MANY = 500;
@@ -98,24 +98,4 @@ async function idleShares(cluster: LabCluster): Promise<Record<"virtxd" | "libvi
     shareOf("serf"),
   ]);
   return { virtxd, libvirtd, serf };
-}
-
-/** This edit causes no event. */
-async function editNoticedS(cluster: LabCluster): Promise<number> {
-  const host = cluster.host(1);
-  const [vm = ""] = (await host.exec(["virsh", "list", "--all", "--uuid"])).split(/\s/);
-  await host.exec([
-    "virsh",
-    "attach-disk",
-    vm,
-    "/vms/ds/extra.raw",
-    "vdx",
-    "--sourcetype",
-    "file",
-    "--config",
-  ]);
-  const began = performance.now();
-  const search = ["grep", "-rq", `--include=${vm}.xml`, "extra.raw", "/vms"];
-  await until("the edit", async () => (await host.run(search)).code === 0 || undefined, 60_000, 1_000);
-  return (performance.now() - began) / 1_000;
 }

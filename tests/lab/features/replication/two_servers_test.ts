@@ -9,7 +9,7 @@ Deno.test("two servers move a guest with its memory, start alone, and show each 
   const step = dependentSteps(t);
   const a = sites.desk(1);
   const b = sites.desk(2);
-  const vm = await sites.replicatedVm("web", "--tpm --genid --net bridge=br0");
+  const vm = await sites.replicatedVm("web", "--tpm --genid auto --net bridge=br0");
   const memoryOf = (): Promise<string> =>
     vm.desk.must(`virsh qemu-monitor-command ${vm.uuid} --hmp 'xp /8192gx 0x0' | md5sum`);
 

@@ -17,7 +17,7 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
   const a = sites.desk(1);
   const b = sites.desk(2);
   await a.must("mke2fs -q -t ext4 data.raw 48M && qemu-img convert -O qcow2 data.raw /vms/ds/data.qcow2");
-  const features = "--tpm --genid --watchdog reset --max-cpus 2 --max-memory 1GiB --user ann";
+  const features = "--tpm --genid auto --watchdog reset --max-cpus 2 --max-memory 1GiB --user ann";
   await using guest = await ServingGuest.start(a, `--disk path=/vms/ds/data.qcow2,man=managed ${features}`);
   await guest.run(`${MOUNT}; ${COUNT}`);
   const boot = await guest.run("cat /proc/sys/kernel/random/boot_id");
