@@ -13,6 +13,7 @@ import type { Remote, Replication } from "../schema/objects.ts";
 import type { Site } from "./common/site.ts";
 import type { Sending } from "./source/senders.ts";
 import type { Summary } from "./target/replicas.ts";
+import { messageAt, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
 import { sourceFacts } from "../model/source_state.ts";
 
 /** A replication that this host looks after. */
