@@ -23,7 +23,9 @@ interface Use {
   readonly wakeUps: number;
 }
 
-/** What an idle single host with stopped VMs uses a minute, beside the previous release and libvirtd alone. */
+/**
+ * What an idle single host with stopped VMs uses a minute, beside the previous release and libvirtd alone.
+ */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {
     skip("an idle single host", "it needs root, and deno task build first");
@@ -37,7 +39,14 @@ const bench: Bench = async ({ skip }) => {
   await delay(SETTLING_MS);
   const [before, now, floor] = await Promise.all([useOf(old), useOf(current), useOf(bare, false)]);
   const above = (kind: keyof Use, name: string, unit: string) =>
-    atMostTimes(0.333, `${name} above libvirtd alone`, unit, now[kind] - floor[kind], RELEASE.name, before[kind] - floor[kind]);
+    atMostTimes(
+      0.333,
+      `${name} above libvirtd alone`,
+      unit,
+      now[kind] - floor[kind],
+      RELEASE.name,
+      before[kind] - floor[kind],
+    );
   return [
     above("cpuMs", "CPU time", "ms a minute"),
     above("wakeUps", "wake-ups", "a minute"),
@@ -70,7 +79,9 @@ async function useOf(cluster: LabCluster, hasDaemon: boolean = true): Promise<Us
     return switches.values().reduce((sum, count) => sum + count, 0);
   };
   const first = { cpuMs: totalMs(), wakeUps: totalSwitches() };
-  for (const end = performance.now() + MINUTES * 60_000; performance.now() < end; totalSwitches()) await delay(1_000);
+  for (const end = performance.now() + MINUTES * 60_000; performance.now() < end; totalSwitches()) {
+    await delay(1_000);
+  }
   return { cpuMs: (totalMs() - first.cpuMs) / MINUTES, wakeUps: (totalSwitches() - first.wakeUps) / MINUTES };
 }
 
@@ -79,7 +90,8 @@ function readSwitches(process: string, byThread: Map<string, number>): void {
   for (const { name } of Deno.readDirSync(`${process}/task`)) {
     const thread = `${process}/task/${name}`;
     try {
-      const [, count] = /^voluntary_ctxt_switches:\s+(\d+)/m.exec(Deno.readTextFileSync(`${thread}/status`)) ?? [];
+      const [, count] =
+        /^voluntary_ctxt_switches:\s+(\d+)/m.exec(Deno.readTextFileSync(`${thread}/status`)) ?? [];
       if (count) byThread.set(thread, Number(count));
     } catch {
       // The thread has just ended.

@@ -27,7 +27,7 @@ import { type AssociationProvider, VmHooks } from "../../lib/vm/interfaces/hooks
 import type { MigrationPeers } from "../../lib/vm/interfaces/migration_peers.ts";
 import { createVmService, type VmService } from "../../lib/vm/service/service.ts";
 import type { BackupServices } from "../../lib/features/backups/server/targets.ts";
-import { backupServices, vaultHost } from "./backup_services.ts";
+import { backupServices } from "./backup_services.ts";
 import { MonitoredHost } from "./monitored_host.ts";
 import { SharedStorage } from "./shared_storage.ts";
 import { TempDir } from "./temp_dir.ts";
@@ -156,7 +156,6 @@ export class VmHost implements AsyncDisposable {
         ...vms.primitives,
         index: vms.index,
         backupServices: forBackups,
-        vaultHost: vaultHost(shared, monitor.uuid),
         health: more.health,
         ...{ hypervisor, monitor, inventory, storage, clock, log, fault },
       });

@@ -28,6 +28,7 @@ import { addBackupMetrics } from "./server/metrics.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
 import { BackupService } from "./server/service.ts";
+import { VaultService } from "./server/vault/service.ts";
 import type { VaultHost } from "./server/vault/site.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
@@ -35,7 +36,7 @@ import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
 import { lacksCapability, requireOnAllHosts } from "../../api/upgraded_hosts.ts";
 import { addProtectionOperation, PROTECTION_CAPABILITY } from "./routes/protection.ts";
 
-export const backupsFeature: ServerFeature<BackupService> = {
+export const backupsFeature: ServerFeature<BackupService & { readonly vaults: VaultService }> = {
   capabilities: [
     "backup_jobs",
     JOB_VMS_CAPABILITY,
@@ -59,7 +60,6 @@ export const backupsFeature: ServerFeature<BackupService> = {
       ...vms.primitives,
       index: vms.index,
       backupServices: clusterServices(host),
-      vaultHost: vaultHost(host),
       hypervisor,
       monitor,
       inventory,
@@ -69,19 +69,19 @@ export const backupsFeature: ServerFeature<BackupService> = {
       health,
       fault,
     });
-    host.apiPorts.isVault = async () =>
-      (await host.core.kinds.of(VAULTS).all()).values().some(({ source }) => source);
+    const vaults = new VaultService(service, vaultHost(host));
+    host.apiPorts.isVault = async () => (await vaults.objects.all()).values().some(({ source }) => source);
     service.registerRecovery(hooks);
     addBackupMetrics(metrics, monitor, service);
-    registerJobs(host, service);
-    return service;
+    registerJobs(host, service, vaults);
+    return Object.assign(service, { vaults });
   },
 
   associations: ({ kinds, hostUuid }) => [jobAssociations("backup-job", kinds.of(BACKUP_JOBS), hostUuid)],
 
   addRoutes(api, service) {
     const { endpoints, tracking, inventory, vms, scheduling, definitionOf, signer, catchUp, clock } = api;
-    const { objects, offsite } = service;
+    const { objects, offsite, vaults } = service;
     const runsJobs = (host: string): boolean => api.peerOf(host)?.capabilities.has("backup_jobs") ?? true;
     const allAnnounceRenames = (): boolean =>
       [...inventory.hosts()].every(({ uuid }) =>
@@ -122,8 +122,8 @@ export const backupsFeature: ServerFeature<BackupService> = {
       catchUp,
       requireEverywhere,
     });
-    addVaultOperations(api, service);
-    addVaultProtocolOperations(api, () => service.vaults());
+    addVaultOperations(api, vaults);
+    addVaultProtocolOperations(api, () => vaults.load());
   },
 };
 
@@ -170,6 +170,7 @@ function vaultHost({ core, context: { credentials, directories, config } }: Feat
 function registerJobs(
   { core, context: { log, health }, every, on }: FeatureHost,
   service: BackupService,
+  vaults: VaultService,
 ): void {
   const { hostUuid, operations, storage } = core;
   const track: Track = (op, vm, work, objects) =>
@@ -186,11 +187,11 @@ function registerJobs(
   every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
   every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
   every(15_000, "pull backups", async () => {
-    if (service.hasSources && await storage.refusal({ atGlance: true }) === undefined) {
-      await service.pull(track);
+    if (vaults.hasSources && await storage.refusal({ atGlance: true }) === undefined) {
+      await vaults.pull(track);
     }
   });
-  every(60_000, "verify backups", () => service.verifyBackups(track));
+  every(60_000, "verify backups", () => service.verifyBackups(track, (field) => vaults.rules(field)));
   every(60_000, "check older backups", () => service.reviewOlderBackups());
   every(15_000, "look for partial backups", async () => {
     if (await storage.refusal({ atGlance: true }) === undefined) await service.reportPartialBackups();

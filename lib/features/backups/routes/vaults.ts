@@ -11,7 +11,7 @@ import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import { INVITATION_PREFIX } from "../model/vault.ts";
 import * as schema from "../schema/vaults.ts";
 import { VAULTS } from "../server/objects.ts";
-import type { BackupService } from "../server/service.ts";
+import type { VaultService } from "../server/vault/service.ts";
 import type { Vaults } from "../server/vault/vaults.ts";
 
 /** A host without it would fold pulled backups into ordinary ones, and restore them without asking. */
@@ -20,17 +20,17 @@ export const VAULTS_CAPABILITY = "vaults";
 /** Operations on the vaults of this cluster, and on the sources of this vault. */
 export function addVaultOperations(
   api: RouteContext,
-  service: Pick<BackupService, "vaults" | "vaultObjects">,
+  service: Pick<VaultService, "load" | "objects">,
 ): void {
   const { endpoints, tracking, signer, catchUp } = api;
   const path = "/vaults/{name}";
   const failures = ["not_found", "conflict", "unimplemented", "storage", "unavailable", "timeout"] as const;
   const common = { access: "admin", tag: "Backups", failures } as const;
-  const load = (): Promise<Vaults> => service.vaults();
+  const load = (): Promise<Vaults> => service.load();
   const use = <T>(task: (vaults: Vaults) => Promise<T>): Promise<T> =>
     endpoints.onStorage(msg`use the vaults`, async () => await task(await load()));
   const current = ({ name }: { readonly name: string }): Promise<schema.StoredVault | undefined> =>
-    service.vaultObjects.of(name);
+    service.objects.of(name);
   const changing = { ...common, path, kind: VAULTS, current };
   const pullingHost = async (input: { readonly name: string }): Promise<string | undefined> =>
     (await endpoints.onStorage(msg`read the vaults`, () => current(input)))?.source?.host;

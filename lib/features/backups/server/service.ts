@@ -18,15 +18,12 @@ import type { BackupPlan, CheckRule, PlanStatus, Track } from "./plans.ts";
 import { BackupSchedule } from "./schedule.ts";
 import { findSkippedDisks, type SkippedDisks, type SkippedDisksOptions } from "./skipped_disks.ts";
 import type { BackupServices } from "./targets.ts";
-import type { Puller } from "./vault/puller.ts";
-import type { VaultHost } from "./vault/site.ts";
 import type { LazyBackups } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 
 type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & SkippedDisksOptions & {
   readonly storage: Pick<Storage, "backupAlerts" | "restoreAlerts">;
   readonly backupServices: BackupServices;
-  readonly vaultHost: VaultHost;
   readonly associations: Pick<VmAssociations, "lacking">;
   readonly health?: Health | undefined;
 };
@@ -39,7 +36,6 @@ export class BackupService implements LazyBackups {
   #hadLosses = false;
   readonly #partial: PartialBackups;
   #planner: BackupSchedule | undefined;
-  #puller: Puller | undefined;
   /** Undefined until a part has been loaded. */
   #store: BackupsOptions["store"] | undefined;
 
@@ -59,42 +55,21 @@ export class BackupService implements LazyBackups {
     return this.#o.backupServices;
   }
 
-  get vaultObjects(): VaultHost["vaults"] {
-    return this.#o.vaultHost.vaults;
-  }
-
-  /** Whether this host is a vault, or has been one since its start. */
-  get hasSources(): boolean {
-    return this.#puller !== undefined || this.vaultObjects.cached.values().some(({ source }) => source);
-  }
-
-  readonly #parts = once(async () => {
+  /** The options with the store. */
+  readonly parts = once(async () => {
     this.#store = await this.#o.storage.backups();
     return { ...this.#o, store: this.#store };
   });
-  readonly backups = once(async () => new (await import("./backups.ts")).Backups(await this.#parts()));
-  readonly offsite = once(async () => new (await import("./offsite.ts")).Offsite(await this.#parts()));
-  readonly drills = once(async () => new (await import("./drills.ts")).Drills(await this.#parts()));
+  readonly backups = once(async () => new (await import("./backups.ts")).Backups(await this.parts()));
+  readonly offsite = once(async () => new (await import("./offsite.ts")).Offsite(await this.parts()));
+  readonly drills = once(async () => new (await import("./drills.ts")).Drills(await this.parts()));
   readonly liveRestores = once(async () =>
-    new (await import("./live_restores.ts")).LiveRestores(await this.#parts())
+    new (await import("./live_restores.ts")).LiveRestores(await this.parts())
   );
-  readonly vaults = once(async () => {
-    const { Vaults } = await import("./vault/vaults.ts");
-    const { SourceLink } = await import("./vault/link.ts");
-    const { Images } = await import("../../../storage/nbd/images.ts");
-    const { vaultHost } = this.#o;
-    return new Vaults({
-      ...await this.#parts(),
-      ...vaultHost,
-      connect: (options) => new SourceLink(options),
-      backups: await this.backups(),
-      images: new Images(vaultHost.sockets),
-    });
-  });
-  readonly #gaps = once(async () => new (await import("./gaps.ts")).BackupGaps(await this.#parts()));
+  readonly #gaps = once(async () => new (await import("./gaps.ts")).BackupGaps(await this.parts()));
   readonly #schedule = once(async () => {
     const { BackupSchedule } = await import("./schedule.ts");
-    const { store, backupServices: { slots }, clock, log, health } = await this.#parts();
+    const { store, backupServices: { slots }, clock, log, health } = await this.parts();
     const backups = await this.backups();
     return new BackupSchedule({ backups, store, slots, offsite: this.offsite, clock, log, health });
   });
@@ -162,19 +137,16 @@ export class BackupService implements LazyBackups {
     }
   }
 
-  /** Begins the pulls that are due, and reports the problems of sources. */
-  async pull(track: Track): Promise<void> {
-    this.#puller ??= (await this.vaults()).puller;
-    await this.#puller.tick(track);
-  }
-
-  /** Verifies and tests the backups that are due. */
-  async verifyBackups(track: Track): Promise<void> {
+  /** Verifies and tests the backups that are due. @param pulled the rules of VMs that are held as a vault */
+  async verifyBackups(
+    track: Track,
+    pulled?: (field: "verify" | "test") => ReadonlyMap<string, CheckRule> | undefined,
+  ): Promise<void> {
     const [verified, tested] = (["verify", "test"] as const).map((field) =>
       this.#rules<CheckRule>((custom) => {
         const everyMs = intervalOf(custom, field);
         return everyMs === undefined ? undefined : { everyMs };
-      }, this.#puller?.rules(field))
+      }, pulled?.(field))
     );
     if (verified) await (await this.#schedule()).verify(verified, track);
     if (tested) await (await this.#schedule()).test(tested, track, this.drills);

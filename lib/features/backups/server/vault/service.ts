@@ -1,0 +1,45 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { once } from "../../../../std/once.ts";
+import type { Track } from "../plans.ts";
+import type { BackupService } from "../service.ts";
+import type { Puller } from "./puller.ts";
+import type { VaultHost } from "./site.ts";
+import type { Vaults } from "./vaults.ts";
+
+/** Loads the code for vaults when this host first has or is one. */
+export class VaultService {
+  readonly load: () => Promise<Vaults>;
+  readonly objects: VaultHost["vaults"];
+  #puller: Puller | undefined;
+
+  constructor(service: Pick<BackupService, "parts" | "backups">, host: VaultHost) {
+    this.objects = host.vaults;
+    this.load = once(async () => {
+      const { Vaults } = await import("./vaults.ts");
+      const { SourceLink } = await import("./link.ts");
+      const { Images } = await import("../../../../storage/nbd/images.ts");
+      return new Vaults({
+        ...await service.parts(),
+        ...host,
+        connect: (options) => new SourceLink(options),
+        backups: await service.backups(),
+        images: new Images(host.sockets),
+      });
+    });
+  }
+
+  /** Whether this host is a vault, or has been one since its start. */
+  get hasSources(): boolean {
+    return this.#puller !== undefined || this.objects.cached.values().some(({ source }) => source);
+  }
+
+  /** Begins the pulls that are due, and reports the problems of sources. */
+  async pull(track: Track): Promise<void> {
+    this.#puller ??= (await this.load()).puller;
+    await this.#puller.tick(track);
+  }
+
+  rules(field: "verify" | "test"): ReturnType<Puller["rules"]> | undefined {
+    return this.#puller?.rules(field);
+  }
+}
