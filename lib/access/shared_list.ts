@@ -15,7 +15,7 @@ import type { Tree } from "../posix/tree.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { Mutex } from "../std/mutex.ts";
-import { Job } from "../std/regularly.ts";
+import { Job, pauseFor } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { AccessDirectory } from "./access_directory.ts";
 import { type AccessList, isForeign, readSignedList, signList } from "./signed_list.ts";
@@ -74,7 +74,9 @@ export class SharedList implements AsyncDisposable {
   #latest: Signed = { list: { number: 0, tokens: [], revoked: [] }, text: undefined };
   #readAt: number;
   #acceptedAt = -Infinity;
-  readonly #reads = new Job(() => this.#readOrReport(), { pauseMs: () => this.#o.readMs ?? READ_MS });
+  readonly #reads = new Job(() => this.#readOrReport(), {
+    pauseMs: () => pauseFor(this.#o.readMs ?? READ_MS),
+  });
   /** Whether the last read has shown that this host is a member and knows the authority. */
   #isMember = false;
   /** Whether a change that an earlier process left half done has been looked for. */

@@ -21,6 +21,7 @@ import type { LogThreshold } from "./log.ts";
 import { type OpenFeatures, openFeatures } from "./open_features.ts";
 import { openProblems } from "./problems.ts";
 import { readiness } from "./readiness.ts";
+import { restWhileIdle } from "./resting.ts";
 import type { Config } from "./settings.ts";
 import { openStorage } from "./shared_storage.ts";
 import { Directories, type StartContext } from "./start_context.ts";
@@ -146,6 +147,7 @@ export class Daemon {
     );
     if (config.serfRpc !== null) parts.hosts.start();
     startWatchers(held, context, parts);
+    if (config.serfRpc === null) restWhileIdle(held, parts, listeners);
     features.enter("started");
     if (certificates) held.use(certificates.keep());
     return new Daemon(() => readiness(parts, health), listeners, parts.vms, features, held.move());

@@ -5,6 +5,7 @@ import type { ObjectKind } from "../registry/cluster_objects.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { Access } from "./access.ts";
 import type { LocalHost } from "./local_host.ts";
+import type { Pace } from "./periodic_jobs.ts";
 import type { Problems } from "./problems.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
@@ -57,6 +58,6 @@ export interface FeatureHost {
   /** Disposed when the daemon has stopped. */
   readonly resources: AsyncDisposableStack;
   /** Runs a job periodically once the daemon has started. A failure is logged as "cannot" and `what`. */
-  readonly every: (periodMs: number, what: string, job: () => unknown) => void;
+  readonly every: (periodMs: number, what: string, job: () => unknown, pace?: Pace) => void;
   readonly on: (phase: Phase, listener: () => void) => void;
 }

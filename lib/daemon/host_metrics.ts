@@ -6,7 +6,7 @@ import type { Hostresource } from "../model/api.gen.ts";
 import { enumName, HostState, Runstate } from "../model/enums.ts";
 import type { MigrationInfo } from "../model/vm.ts";
 import { Sockets } from "../posix/sockets.ts";
-import { regularly } from "../std/regularly.ts";
+import { hasRestedSince, regularly } from "../std/regularly.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import { footingsOf } from "./own_faults.ts";
@@ -263,8 +263,10 @@ function addStalls(held: AsyncDisposableStack, { metrics }: StartContext): void 
   );
   let due = performance.now() + TICK_MS;
   const tick = () => {
-    stalls.observe(Math.max(0, performance.now() - due) / 1_000, []);
-    due = performance.now() + TICK_MS;
+    const now = performance.now();
+    // During a rest, the ticks are late on purpose.
+    if (!hasRestedSince(due - TICK_MS)) stalls.observe(Math.max(0, now - due) / 1_000, []);
+    due = now + TICK_MS;
   };
   held.use(regularly(TICK_MS, tick));
 }

@@ -33,7 +33,7 @@ export function openFeatures(
     apiPorts: {},
     api: api.promise,
     resources: held,
-    every: (periodMs, what, job) => listeners.started.push(() => every(periodMs, what, job)),
+    every: (...job) => listeners.started.push(() => every(...job)),
     on: (phase, listener) => listeners[phase].push(listener),
   };
   core.hooks.teams = () => teamsIn(core.access?.tokens ?? [], core.access?.oidc, core.access?.teams);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Readiness } from "../api/routes/service.ts";
 import { NotifySocket } from "../posix/notify_socket.ts";
-import { Job } from "../std/regularly.ts";
+import { Job, pauseFor } from "../std/regularly.ts";
 import { systemTimers, type Timers } from "../std/timers.ts";
 
 /** How often the status is compared with what the service manager knows. */
@@ -42,7 +42,10 @@ export class ServiceManager implements Disposable {
     this.#socket = socket;
     this.#watchdogMs = watchdogMs;
     this.#timers = timers;
-    this.#looks = new Job(() => this.#look(), { timers, pauseMs: () => Math.min(LOOK_MS, watchdogMs / 4) })
+    this.#looks = new Job(() => this.#look(), {
+      timers,
+      pauseMs: () => Math.min(pauseFor(LOOK_MS), watchdogMs / 4),
+    })
       .run();
   }
 

@@ -109,6 +109,7 @@ export class RemoteFiles implements Responsive, Disposable {
   #silent: ReadonlySet<string> = new Set();
   #stuck: ReadonlySet<string> = new Set();
   #lastTick = performance.now();
+  #waitingSince = 0;
   /** The tick between two regular ones. */
   #halfway: ReturnType<typeof setTimeout> | undefined;
   /** When the next probe is due (performance.now). */
@@ -221,7 +222,7 @@ export class RemoteFiles implements Responsive, Disposable {
   #enter(lane: Lane, call: FileCall, args: readonly unknown[], provided?: WriteGuard): Promise<unknown> {
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const mount = this.#mountOf(args);
-    if (!this.#isWaiting) this.#lastTick = performance.now(); // the time before this call does not count
+    if (!this.#isWaiting) this.#waitingSince = this.#lastTick = performance.now(); // the time before does not count
     lane.enter({ id: ++this.#lastId, call, args, mount, provided, resolve, reject, openMs: 0 });
     this.#begin(lane);
     return promise;
@@ -439,6 +440,14 @@ export class RemoteFiles implements Responsive, Disposable {
   }
 
   /** Whether any call is open. */
+  /**
+   * Whether calls have been open without a break for so long. Unlike {@link refusal}, that needs no regular
+   * tick.
+   */
+  hasWaitedFor(ms: number): boolean {
+    return this.#isWaiting && performance.now() - this.#waitingSince > ms;
+  }
+
   get #isWaiting(): boolean {
     const { read, write, bulk, program } = this.#lanes;
     return !(read.isIdle && write.isIdle && bulk.isIdle && program.isIdle);

@@ -5,6 +5,8 @@ import { jittered, systemTimers, type Timers } from "./timers.ts";
 export interface Schedule {
   /** A fixed rate, see {@link onBeat}. A turn is skipped while the task still runs. */
   readonly everyMs?: number;
+  /** Whether it keeps that rate during a {@link rest}. It must be a multiple of {@link REST_BEAT_MS}. */
+  readonly keepsPace?: boolean | undefined;
   /** The pause after each run. After undefined, the job rests until it is asked to run. */
   readonly pauseMs?: () => number | undefined;
   /** The pause after a failed run instead. It doubles with each failure in a row. */
@@ -36,7 +38,9 @@ export class Job implements Disposable {
   constructor(task: () => unknown, schedule: Schedule) {
     this.#task = task;
     this.#schedule = schedule;
-    if (schedule.everyMs) this.#rate = onBeat(schedule.everyMs, () => this.#isRunning || this.run());
+    if (schedule.everyMs) {
+      this.#rate = onBeat(schedule.everyMs, () => this.#isRunning || this.run(), schedule.keepsPace);
+    }
   }
 
   [Symbol.dispose](): void {
@@ -95,16 +99,54 @@ export function regularly(everyMs: number, task: () => unknown, onFailure?: Sche
 
 /** The time between two beats. Periods are multiples of it. */
 export const BEAT_MS = 1_000;
+/** During a rest: the time between two beats, and the shortest period. */
+export const REST_BEAT_MS = 15_000;
+const REST_PERIOD_MS = 120_000;
 
 interface Regular {
   /** Its period in beats. */
   readonly beats: number;
   readonly task: () => void;
+  readonly keepsPace: boolean;
 }
 
 const regulars = new Set<Regular>();
 let timer: ReturnType<typeof setInterval> | undefined;
 let beats = 0;
+let isResting = false;
+let wokenAt = -Infinity;
+let stirredAt = performance.now();
+
+/** Slows the periodic tasks down until {@link wake}, since nothing that they look for can happen. */
+export function rest(): void {
+  if (isResting) return;
+  isResting = true;
+  restartTimer();
+}
+
+/** Notes that something is going on, and ends a rest. */
+export function wake(): void {
+  stirredAt = performance.now();
+  if (!isResting) return;
+  isResting = false;
+  wokenAt = stirredAt;
+  restartTimer();
+}
+
+/** @param time as performance.now has it */
+export function hasRestedSince(time: number): boolean {
+  return isResting || wokenAt >= time;
+}
+
+/** The time since the last {@link wake}. */
+export function quietMs(): number {
+  return performance.now() - stirredAt;
+}
+
+/** For a job with its own timer: its usual pause, or a longer one during a rest. */
+export function pauseFor(ms: number): number {
+  return isResting ? Math.max(ms, REST_PERIOD_MS) : ms;
+}
 
 /**
  * Runs a task periodically until disposed, the first time within one period. All tasks share one timer, so
@@ -113,26 +155,35 @@ let beats = 0;
  *
  * @param ms the period. If it is not a multiple of {@link BEAT_MS}, the task gets its own timer
  */
-function onBeat(ms: number, task: () => void): Disposable {
+function onBeat(ms: number, task: () => void, keepsPace: boolean = false): Disposable {
   if (ms % BEAT_MS !== 0) {
     const own = setInterval(task, ms);
     Deno.unrefTimer(own);
     return { [Symbol.dispose]: () => clearInterval(own) };
   }
-  const regular = { beats: ms / BEAT_MS, task };
+  const regular = { beats: ms / BEAT_MS, task, keepsPace };
   regulars.add(regular);
-  if (timer === undefined) Deno.unrefTimer(timer = setInterval(beat, BEAT_MS));
+  if (timer === undefined) restartTimer();
   return {
     [Symbol.dispose]() {
       regulars.delete(regular);
-      if (regulars.size > 0) return;
-      clearInterval(timer);
-      timer = undefined;
+      if (regulars.size === 0) restartTimer();
     },
   };
 }
 
+function restartTimer(): void {
+  clearInterval(timer);
+  timer = undefined;
+  if (regulars.size > 0) Deno.unrefTimer(timer = setInterval(beat, isResting ? REST_BEAT_MS : BEAT_MS));
+}
+
 function beat(): void {
-  beats++;
-  for (const { beats: period, task } of regulars) if (beats % period === 0) task();
+  const before = beats;
+  const shortest = isResting ? REST_PERIOD_MS / BEAT_MS : 0;
+  beats += isResting ? REST_BEAT_MS / BEAT_MS : 1;
+  for (const { beats: own, task, keepsPace } of regulars) {
+    const period = keepsPace ? own : Math.max(own, shortest);
+    if (Math.floor(beats / period) > Math.floor(before / period)) task();
+  }
 }

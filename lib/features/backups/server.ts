@@ -180,7 +180,7 @@ function registerJobs(
 
   // Not awaited, so that a long backup or upload does not delay other jobs.
   const backUp = (): void => inBackground(service.backUp(track).catch(logFailure));
-  every(15_000, "make the scheduled backups", backUp);
+  every(15_000, "make the scheduled backups", backUp, { keepsPace: true });
   on("started", () => service.wake = backUp);
   // Only this host can tell whether an overlay in one of its local pools is gone.
   every(3_600_000, "unpin the backups of abandoned restores", () => storage.streamPins.needing(() => true));

@@ -27,7 +27,7 @@ export const historyFeature: ServerFeature<{ readonly history: HistoryService }>
     }));
     host.resources.use({ [Symbol.asyncDispose]: () => history.close() });
     // Two jobs, so that storage that hangs does not stop the sampling.
-    every(SAMPLE_MS, "take samples for the history", () => history.sample());
+    every(SAMPLE_MS, "take samples for the history", () => history.sample(), { keepsPace: true });
     every(SAMPLE_MS, "write the history", () => history.maintain());
     return { history };
   },

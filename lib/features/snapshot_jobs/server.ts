@@ -36,7 +36,9 @@ export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<
     const logFailure = (error: unknown): void =>
       logPeriodicFailure(host.context.log, "cannot run a snapshot job", error);
     // Not awaited, so that a long merge delays no other VM.
-    host.every(15_000, "take the scheduled snapshots", () => inBackground(pass().catch(logFailure)));
+    host.every(15_000, "take the scheduled snapshots", () => inBackground(pass().catch(logFailure)), {
+      keepsPace: true,
+    });
     return { jobs };
   },
 

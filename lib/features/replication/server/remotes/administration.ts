@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes } from "node:crypto";
 import type { Mode } from "../../../../model/dry_run.ts";
-import { errorDetail, isAway, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, isAway, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../../model/placement_rules.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
@@ -73,7 +73,7 @@ export class RemoteAdministration {
         quota,
         bitrate: remote.bitrate ?? 0,
         share: await this.#remotes.shareOf(remote),
-        peershare: answer && !(answer instanceof VirtxError) ? answer.share : peer?.share,
+        peershare: answer?.greeting ? answer.greeting.share : peer?.share,
         acceptsmemory: remote.acceptsMemory ?? false,
         trashdays: remote.trashDays ?? 0,
         peertrashdays: answer?.greeting && (answer.greeting.trashDays ?? 0),
