@@ -21,7 +21,8 @@ import {
   type Vmdef,
   type VmUpdateOptions,
 } from "../../model/vm.ts";
-import { isInScope, LIMITED, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
+import { LIMITED } from "../../model/access/scope_text.ts";
+import { isInScope, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import type { Owners, OwnersOf } from "../../access/team_members.ts";
 import {

@@ -4,7 +4,8 @@ import type { HostEntry, VmEntry } from "../../cluster/inventory/inventory.ts";
 import { invalidRequest } from "../../http/body.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
-import { scopeText, selectionOf, type VmScope } from "../../model/access/vm_scope.ts";
+import { scopeText } from "../../model/access/scope_text.ts";
+import { selectionOf, type VmScope } from "../../model/access/vm_scope.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Input, Operation } from "./operation.ts";
 

@@ -2,7 +2,8 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { nameOf, type Principal } from "../../model/access/principal.ts";
-import { isInScope, scopeText, selectionOf, type VmScope } from "../../model/access/vm_scope.ts";
+import { scopeText } from "../../model/access/scope_text.ts";
+import { isInScope, selectionOf, type VmScope } from "../../model/access/vm_scope.ts";
 import type { StackMembers } from "../../model/api.gen.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Token } from "../../model/api.gen.ts";
-import { reachText, readableScopeText, scopeText } from "../../model/access/vm_scope.ts";
+import { reachText, readableScopeText, scopeText } from "../../model/access/scope_text.ts";
 import { instant } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 

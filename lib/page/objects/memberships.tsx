@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The fields by which a token, an account or an SSO group gets a team, or else a scope of its own. */
 import type { JSX } from "preact";
-import { reachText, type VmScope } from "../../model/access/vm_scope.ts";
+import { reachText } from "../../model/access/scope_text.ts";
+import type { VmScope } from "../../model/access/vm_scope.ts";
 import { useJson } from "../live/answers.ts";
 import { flags } from "../parts/flags.ts";
 import type { FieldSpec } from "../parts/form_field.tsx";

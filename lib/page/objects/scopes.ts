@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { readableScopeText, type VmAmounts, type VmScope } from "../../model/access/vm_scope.ts";
+import { readableScopeText } from "../../model/access/scope_text.ts";
+import type { VmAmounts, VmScope } from "../../model/access/vm_scope.ts";
 import { cluster } from "../live/store.ts";
 import { flags } from "../parts/flags.ts";
 import type { FieldSpec } from "../parts/form_field.tsx";

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { amount, counted } from "../../cli/output/human.ts";
-import { scopeText, selectionOf } from "../../model/access/vm_scope.ts";
+import { scopeText } from "../../model/access/scope_text.ts";
+import { selectionOf } from "../../model/access/vm_scope.ts";
 import { useAnswer } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import type { Operation, VmRow } from "../live/messages.ts";

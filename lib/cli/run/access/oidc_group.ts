@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
-import { reachText, readableScopeText, scopeText } from "../../../model/access/vm_scope.ts";
+import { reachText, readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
 import { scopeIn } from "../../changes/scope_input.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { hostNames } from "../../../client/hosts.ts";
-import { readableScopeText, scopeText } from "../../../model/access/vm_scope.ts";
+import { readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import { renderDetails } from "../../output/details.ts";

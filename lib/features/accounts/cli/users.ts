@@ -13,7 +13,7 @@ import { loginCommand } from "../../../cli/run/access/token_create.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { parseEndpoint } from "../../../client/endpoint.ts";
 import { hostNames } from "../../../client/hosts.ts";
-import { reachText, readableScopeText, scopeText } from "../../../model/access/vm_scope.ts";
+import { reachText, readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
 import type { InvitedUser, UserAccount } from "../../../model/api.gen.ts";
 
 export async function invite(context: Context, input: Input): Promise<ExitCode> {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Draws the report's conclusions. It says "none" only if every place that could have a copy has answered. */
 import type { BackupTarget, OffsiteBackup, Token } from "../../../model/api.gen.ts";
-import { scopeText } from "../../../model/access/vm_scope.ts";
+import { scopeText } from "../../../model/access/scope_text.ts";
 import type { Facts, Known } from "./facts.ts";
 
 export interface Copy {

@@ -8,7 +8,7 @@ import { instant } from "../../../cli/output/human.ts";
 import type { View } from "../../../cli/output/printer.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { hostNames } from "../../../client/hosts.ts";
-import { readableScopeText, scopeText } from "../../../model/access/vm_scope.ts";
+import { readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
 import type { Team } from "../../../model/api.gen.ts";
 
 export async function set(context: Context, input: Input): Promise<ExitCode> {

@@ -2,7 +2,8 @@
 /** What VMs would do to the quota of a team, counted as for a change of one of its members. */
 import type { RouteContext } from "../../../api/route_context.ts";
 import type { VmEntry } from "../../../cluster/inventory/inventory.ts";
-import { isInScope, LIMITED } from "../../../model/access/vm_scope.ts";
+import { LIMITED } from "../../../model/access/scope_text.ts";
+import { isInScope } from "../../../model/access/vm_scope.ts";
 import type { HandOverPlan, Team } from "../../../model/api.gen.ts";
 import { unknownVm } from "../../../model/error_texts.ts";
 import { listed } from "../../../std/listed.ts";
