@@ -72,7 +72,10 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
 
   await t.step("--web adds HTTPS to a host with VMs and networks, and opens firewalld for good", async () => {
     await one.must(`echo 'domain-type = "qemu"' >>${SETTINGS}`);
-    assert.equal(LINK.exec(await one.must("virtxd install --web"))?.[1], `https://${one.host.address}:8080`);
+    const said = await one.must("virtxd install --web");
+    assert.equal(LINK.exec(said)?.[1], `https://${one.host.address}:8080`);
+    const [invite = ""] = /virtx user invite NAME.*/.exec(said) ?? [];
+    assert.match(await one.must(invite.replace("NAME", "ann")), /^https:/m);
     token = (await one.must("virtx token create me --role admin")).trim();
     assert.match(await vmsAt(one.host.address), /web1/);
     await one.must("firewall-cmd --reload");

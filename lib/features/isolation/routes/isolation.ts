@@ -12,7 +12,7 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { int32, text, timestamp } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { IsolationStatuses } from "../server/status.ts";
-import { allWarnings, mention, msg, safe } from "../../../model/message.ts";
+import { allWarnings, mention, type MessageLike, msg, safe } from "../../../model/message.ts";
 
 /** How often the definition is read again because another update got in between. */
 const RETRIES = 3;
@@ -27,6 +27,8 @@ const VmIsolationSchema = z.object({
 }).openapi("VmIsolation");
 
 const COMMON = { path: "/vms/{uuid}/isolation", tag: "VMs" } as const;
+
+const PASSTHROUGH_WARNING = msg`it keeps its passthrough devices; if one is a NIC, pause or stop the VM`;
 
 const CHANGES = [
   {
@@ -83,8 +85,15 @@ export function addIsolationOperations(api: RouteContext, statuses: IsolationSta
       }" is only partly isolated`;
       throw new VirtxError("conflict", msg`${what}: ${safe(leaks.join(", and "))}; pause or stop it`);
     }
-    const warning = msg`it keeps its passthrough devices; if one is a NIC, pause or stop the VM`;
-    return withWarning(outcome, passthrough > 0 ? warning : undefined);
+    return withWarning(outcome, passthrough > 0 ? PASSTHROUGH_WARNING : undefined);
+  };
+  /** A NIC without a link is no refusal here, since the run still disconnects the others. */
+  const foreseenWarnings = async (uuid: string): Promise<readonly MessageLike[]> => {
+    const { leaks, passthrough } = await statuses.foresee(uuid);
+    return [
+      ...leaks.map((leak) => msg`it will only be partly isolated: ${safe(leak)}`),
+      ...passthrough > 0 ? [PASSTHROUGH_WARNING] : [],
+    ];
   };
 
   endpoints.add({
@@ -127,7 +136,7 @@ export function addIsolationOperations(api: RouteContext, statuses: IsolationSta
       async dryRun({ uuid }) {
         requireSupport();
         const { warnings } = await vms.check.update(uuid, updateFor((await vms.get(uuid)).def, isolated));
-        return allWarnings(warnings ?? []);
+        return allWarnings([...warnings ?? [], ...isolated ? await foreseenWarnings(uuid) : []]);
       },
     }, (input) => {
       requireSupport();

@@ -3,7 +3,7 @@
 import type { Health } from "../../../diagnostics/health.ts";
 import { macIn } from "../../../domain_xml/devices/mac_addresses.ts";
 import { hasLink, isConnected, isolationIn, nicsOf } from "../../../domain_xml/isolation.ts";
-import { child, children } from "../../../domain_xml/xml/element.ts";
+import { child, children, type XmlElement } from "../../../domain_xml/xml/element.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
 import { isActive } from "../../../host/local_domains.ts";
 import type { HostMonitor } from "../../../host/monitor.ts";
@@ -23,14 +23,19 @@ interface Options {
 export function isolationStatus(definition: string, live: string | undefined): VmIsolation {
   const isolation = isolationIn(definition);
   if (isolation === undefined) return { state: "connected", leaks: [], passthrough: 0 };
+  const gaps = gapsIn(definition, live, isConnected);
+  return { state: gaps.leaks.length > 0 ? "leaking" : "isolated", since: isolation.since, ...gaps };
+}
+
+type Gaps = Pick<VmIsolation, "leaks" | "passthrough">;
+
+function gapsIn(definition: string, live: string | undefined, leaks: (nic: XmlElement) => boolean): Gaps {
   const domains = [definition, live ?? []].flat().map((xml) => readXml(xml, "domain", "kept"));
-  const leaks = domains.flatMap(nicsOf).filter(isConnected).map((nic) =>
+  const texts = domains.flatMap(nicsOf).filter(leaks).map((nic) =>
     `NIC ${macIn(nic)} is ${hasLink(nic) ? "connected" : "passed through, and has no link to set down"}`
   );
   return {
-    state: leaks.length > 0 ? "leaking" : "isolated",
-    since: isolation.since,
-    leaks: [...new Set(leaks)],
+    leaks: [...new Set(texts)],
     passthrough: Math.max(...domains.map((domain) => children(child(domain, "devices"), "hostdev").length)),
   };
 }
@@ -42,6 +47,12 @@ export class IsolationStatuses {
 
   constructor(options: Options) {
     this.#o = options;
+  }
+
+  /** What an isolation would leave connected. @throws as {@link read} */
+  async foresee(vm: string): Promise<Gaps> {
+    const { hypervisor } = this.#o;
+    return gapsIn(await hypervisor.definition(vm), await hypervisor.liveXml(vm), (nic) => !hasLink(nic));
   }
 
   /** Asks libvirt, and brings the VM's problem up to date. @throws VirtxError no_such_vm, or libvirt's */
