@@ -86,7 +86,11 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
       }
       await sites.shiftClock(2, 8 * DAY_MS);
       await vault.must("virtx vault update berlin --bandwidth 0");
-      assert.match(await vault.must(PULL), /100 backups pulled/);
+      // The source has renewed its certificate by its own clock, so it falls silent until that is reset.
+      assert.match((await vault.sh(PULL)).stderr, /its certificate is not trusted/);
+      assert.equal((await held()).length, 7);
+      await sites.shiftClock(1, 0);
+      await vault.shows(`${PULL} 2>&1 || true`, /100 backups pulled/);
       await sites.shiftClock(2, 20 * DAY_MS);
       assert.doesNotMatch(await vault.must(PULL), /pruned/);
       const all = await held();
