@@ -59,14 +59,13 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
       hasVm: async (reservation) => await (await replicator()).departures.hasVm(reservation),
     };
     hooks.attachSteps.push(async (vm, xml, cannot, mode) => {
-      if (mode?.staysPaused) return;
+      if (mode?.isArrival) return;
       // The cache may lack a new record, and a restored definition its mark.
       if (readMark(xml, "replicated") === undefined && !replications.cached.has(vm)) return;
       await (await replicator()).requireRightToStart(vm, cannot);
     });
     hooks.resumeChecks.push(async (vm, cannot) => {
-      const role = replications.cached.get(vm)?.role;
-      if (role === "superseded" || role === "promoting") {
+      if (replications.cached.get(vm)?.role === "superseded") {
         await (await replicator()).requireRightToStart(vm, cannot);
       }
     });

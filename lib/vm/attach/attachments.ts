@@ -82,8 +82,10 @@ export interface Start extends Mode {
   readonly xml?: string | undefined;
   /** May throw to call the start off. It comes after all waits for leases and locks. */
   readonly lastCheck?: (() => Promise<void>) | undefined;
-  /** Replaces the call to libvirt by one that leaves the guest paused. Its resume checks the right to run. */
-  readonly launchPaused?: (() => Promise<void>) | undefined;
+  /**
+   * For a guest from a remote: replaces the call to libvirt, and makes the VM this cluster's before it runs.
+   */
+  readonly arrive?: (() => Promise<void>) | undefined;
 }
 
 /**
@@ -108,7 +110,7 @@ export class Attachments {
     const { uuid, xml } = domain, what = o.vms.what(uuid, "start"), cannot = msg`Cannot ${what}`;
     // Before a restart, the leases and devices that the start needs are still those of the VM's own guest.
     const running = how.isAhead === true && !OFF.includes(domain.runstate);
-    const staysPaused = how.launchPaused !== undefined;
+    const isArrival = how.arrive !== undefined;
     let chains: ImageChains = new Map();
     let streamed: StreamedDisks | undefined;
     await attach([
@@ -126,9 +128,9 @@ export class Attachments {
       { check: (mode) => o.poolClients.preflight(domain, cannot, running ? {} : mode) },
       { acquire: () => o.iscsiLogins.adopt(domain) },
       ...o.hooks.attachSteps.map((step) => ({
-        check: (mode?: Mode) => step(uuid, xml, cannot, { ...mode, staysPaused }),
+        check: (mode?: Mode) => step(uuid, xml, cannot, { ...mode, isArrival }),
       })),
-      { check: () => staysPaused || o.remoteVms.requireHere(uuid, cannot) },
+      { check: () => isArrival || o.remoteVms.requireHere(uuid, cannot) },
       { acquire: () => o.poolClients.adopt(domain, cannot) },
       // A real start checks the leases only after it has waited for the lockspace.
       { check: ({ isDryRun }) => isDryRun && !running && o.guestLeases.requireFree(domain, what) },

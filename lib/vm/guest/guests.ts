@@ -136,22 +136,18 @@ export class Guests {
     await this.#operate("VmShutdown", uuid, "stop", [Runstate.running], ask, mode);
   }
 
-  /** Ends a guest, and has libvirt keep its memory for the next start. */
+  /**
+   * Ends a running guest, and has libvirt keep its memory for the next start. A paused one would come back in
+   * a state that cannot be told from an incoming migration.
+   */
   async suspend(uuid: string, mode: Mode = {}): Promise<void> {
-    const { hypervisor, monitor, vms, work } = this.#o;
+    const { hypervisor, work } = this.#o;
     // libvirt goes on with a save that an earlier virtxd has asked for.
     while (!mode.isDryRun && isBeingSaved(await hypervisor.state(uuid))) {
       await delay(SAVE_POLL_MS, work.closing);
     }
-    await this.#operate("VmShutdown", uuid, "suspend", [Runstate.running, Runstate.paused], async () => {
-      if (monitor.ioPauses.has(uuid)) {
-        throw new VirtxError(
-          "conflict",
-          msg`Cannot ${vms.what(uuid, "suspend")}: an I/O error has paused it`,
-        );
-      }
-      if (!mode.isDryRun) await hypervisor.snapshots.save(uuid);
-    }, mode);
+    const save = async (): Promise<void> => void (mode.isDryRun || await hypervisor.snapshots.save(uuid));
+    await this.#operate("VmShutdown", uuid, "suspend", [Runstate.running], save, mode);
   }
 
   /** See VmUseCases.signal. */

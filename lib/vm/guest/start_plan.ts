@@ -87,7 +87,7 @@ export async function planStart(
     );
   }
   const adapted = adaptingAll(once, adapt, await equipConsoles(hypervisor, uuid));
-  const launch = how.launchPaused ?? resumption?.launch ?? (() => hypervisor.start(uuid, adapted));
+  const launch = how.arrive ?? resumption?.launch ?? (() => hypervisor.start(uuid, adapted));
   return { what, steps: { seed, launch }, obstacles: [], warnings, effects: [] };
 }
 

@@ -38,13 +38,13 @@ export interface ManagedNetworks {
 /**
  * Prepares this host for a guest with this domain XML, or throws to refuse it. A dry run only checks.
  * @param cannot how an error message begins
- * @param mode.staysPaused whether the guest will only run after {@link VmHooks.resumeChecks}
+ * @param mode.isArrival whether it comes from a remote; see Start.arrive
  */
 type AttachStep = (
   vm: string,
   xml: string,
   cannot: MessageLike,
-  mode?: Mode & { readonly staysPaused?: boolean },
+  mode?: Mode & { readonly isArrival?: boolean },
 ) => Promise<void>;
 
 /** Ends work on a VM's disks that a crash has interrupted, on this host or on the VM's previous one. */

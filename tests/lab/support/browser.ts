@@ -35,8 +35,8 @@ export class Browser implements AsyncDisposable {
     );
   }
 
-  /** A person with cookies of their own, who only means to talk to this origin and identity provider. */
-  async person(origin: string, provider?: string): Promise<BrowserContext> {
+  /** A person with cookies of their own, who only means to talk to this origin, and perhaps one other. */
+  async person(origin: string, other?: string): Promise<BrowserContext> {
     const context = await this.#chromium.newContext({
       baseURL: origin,
       viewport: WIDE,
@@ -49,7 +49,7 @@ export class Browser implements AsyncDisposable {
       if (/Content Security Policy|Trusted/.test(message.text())) this.#offences.push(message.text());
     });
     context.on("request", (request) => {
-      if (![origin, provider].includes(new URL(request.url()).origin)) {
+      if (![origin, other].includes(new URL(request.url()).origin)) {
         this.#offences.push(`request to ${request.url()}`);
       }
     });

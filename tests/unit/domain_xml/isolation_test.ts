@@ -8,7 +8,7 @@ import { withIsolation, withoutIsolation } from "../../../lib/domain_xml/isolati
 import { planEdit } from "../../../lib/domain_xml/live/plan.ts";
 import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import { parseDomainXml } from "../../../lib/domain_xml/parse.ts";
-import { isolationStatus } from "../../../lib/features/isolation/server/status.ts";
+import { isolationStatus, IsolationStatuses } from "../../../lib/features/isolation/server/status.ts";
 import { NetModel, NetType } from "../../../lib/model/enums.ts";
 import type { Net } from "../../../lib/model/vm.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
@@ -85,4 +85,15 @@ Deno.test("isolationStatus reports what the guest has, not what was asked for", 
   assert.deepEqual(isolationStatus(ISOLATED, CONNECTED).leaks, ["NIC 52:54:00:00:00:01 is connected"]);
   const passed = withIsolation(CONNECTED.replace(/<interface type=.bridge./, '<interface type="hostdev"'), 5);
   assert.match(isolationStatus(passed, undefined).leaks.join(), /passed through/);
+});
+
+Deno.test("the dry run of an isolation foresees what would stay connected", async () => {
+  const foresee = (xml: string) => {
+    const read = () => Promise.resolve(xml);
+    return new IsolationStatuses({ hypervisor: { definition: read, liveXml: read } } as never).foresee("");
+  };
+  assert.deepEqual(await foresee(CONNECTED), { leaks: [], passthrough: 0 });
+  assert.equal((await foresee(CONNECTED.replace("</devices>", "<hostdev/></devices>"))).passthrough, 1);
+  const passed = CONNECTED.replace(/<interface type=.bridge./, '<interface type="hostdev"');
+  assert.match((await foresee(passed)).leaks.join(), /passed through/);
 });

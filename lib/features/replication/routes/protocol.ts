@@ -307,7 +307,7 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
     }, true);
     return {
       warnings,
-      failure: body.starts ? await promotions.start(vm, body.guest !== undefined) : undefined,
+      failure: body.starts ? await promotions.start(vm) : undefined,
     };
   });
 

@@ -134,6 +134,8 @@ const ReplicationSchema = z.object({
     isSuspended: z.boolean().optional(),
     isFinal: z.boolean().optional(),
   }).optional(),
+  /** After a move with the guest's memory, until that guest is known to run. */
+  isResuming: z.boolean().optional(),
   /** After a final move: the record only stays until the former source has learned of the outcome. */
   isEnding: z.boolean().optional(),
   /** For the role `promoting`: all that was decided. */

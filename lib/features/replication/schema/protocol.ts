@@ -181,7 +181,7 @@ export const Takeover = z.object({
   point: Uuid,
   starts: z.boolean(),
   keepsFirewall: KeepsFirewall,
-  /** Set if the session has got the guest's memory. Without `starts`, the guest then stays paused. */
+  /** Set if the session has got the guest's memory. */
   guest: SuspendedGuest.optional(),
   /** Whether the replication ends with the move. */
   isFinal: z.boolean().optional(),

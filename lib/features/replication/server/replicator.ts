@@ -162,7 +162,9 @@ export class Replicator implements AsyncDisposable {
     const { monitor, work } = this.site;
     if (work.isClosing) return;
     const own = this.#own();
-    const sources = own.filter(({ role, isEnding }) => role === "source" && !isEnding);
+    const sources = own.filter(({ role, isEnding, isResuming }) =>
+      role === "source" && !isEnding && !isResuming
+    );
     this.senders.runDue(sources.filter(({ vm }) => monitor.domain(vm) !== undefined));
     for (const record of own) this.#attend(record);
     const remotes = [...this.site.remotes.cached.values()];
@@ -324,7 +326,7 @@ export class Replicator implements AsyncDisposable {
     );
   }
 
-  #attend({ vm, role, isEnding }: Replication): void {
+  #attend({ vm, role, isEnding, isResuming }: Replication): void {
     if (isEnding && !this.#ending.has(vm)) {
       this.#ending.add(vm);
       const end = (): Promise<void> => endAfterMove(this.site, this.remotes, this.senders, vm);
@@ -333,7 +335,7 @@ export class Replicator implements AsyncDisposable {
     if (role === "yielded" && !this.senders.isBusy(vm)) {
       inBackground(this.#reporting(vm, () => this.senders.exclusively(vm, () => this.handovers.settle(vm))));
     }
-    if (role === "promoting" && !this.replicas.locks.isLocked(vm)) {
+    if ((role === "promoting" || isResuming) && !this.replicas.locks.isLocked(vm)) {
       inBackground(this.#reporting(vm, () => this.promotions.resume(vm)));
     }
     if (role === "superseded") this.#pause(vm, "pausing a VM whose replica was promoted while it ran");

@@ -10,32 +10,40 @@ Deno.test("two servers move a guest with its memory, start alone, and show each 
   const a = sites.desk(1);
   const b = sites.desk(2);
   const vm = await sites.replicatedVm("web", "--tpm --genid auto --net bridge=br0");
-  const memoryOf = (): Promise<string> =>
-    vm.desk.must(`virsh qemu-monitor-command ${vm.uuid} --hmp 'xp /8192gx 0x0' | md5sum`);
+  /** The BIOS keeps the last keys in a buffer, which a boot clears. */
+  const keysInMemory = (): Promise<string> =>
+    vm.desk.must(`virsh qemu-monitor-command ${vm.uuid} --hmp 'xp /16hx 0x41e'`);
 
-  await step("--suspend needs the remote's consent, and a guest without pending changes", async () => {
-    await sites.refuses(
-      1,
-      "virtx vm switchover web --suspend --check",
-      /remote update a --accept-memory yes/,
-    );
-    await b.must("virtx remote update a --accept-memory yes");
-    await vm.must("vm update --memory 96MiB");
-    await sites.refuses(1, "virtx vm switchover web --suspend --yes", /pending changes.*98304 KiB/);
-    await vm.must("vm update --memory 64MiB");
-    await vm.must("vm switchover --suspend --check");
-  });
+  await step(
+    "--suspend needs the remote's consent, and a running guest without pending changes",
+    async () => {
+      await sites.refuses(
+        1,
+        "virtx vm switchover web --suspend --check",
+        /remote update a --accept-memory yes/,
+      );
+      await b.must("virtx remote update a --accept-memory yes");
+      await vm.must("vm update --memory 96MiB");
+      await sites.refuses(1, "virtx vm switchover web --suspend --yes", /pending changes.*98304 KiB/);
+      await vm.must("vm update --memory 64MiB");
+      await vm.must("vm pause");
+      await sites.refuses(1, "virtx vm switchover web --suspend --check", /it is paused/);
+      await vm.must("vm resume");
+      await vm.must("vm switchover --suspend --check");
+    },
+  );
 
-  await step("a paused guest arrives paused, with the same memory and all its writes", async () => {
+  await step("the guest arrives with its memory and all its writes", async () => {
     await vm.must("snapshot create before");
     await vm.write();
-    await vm.must("vm pause");
-    const before = await memoryOf();
+    await a.shows(
+      `virsh send-key ${vm.uuid} KEY_Q; virsh qemu-monitor-command ${vm.uuid} --hmp 'xp /16hx 0x41e'`,
+      /0x1071/,
+    );
     await vm.must("vm switchover --suspend --yes");
     vm.at = 2;
-    assert.match(await b.must(`virsh domstate ${vm.uuid}`), /paused/);
-    assert.equal(await memoryOf(), before);
-    await vm.must("vm resume");
+    assert.deepEqual(await sites.running(vm), [2]);
+    assert.match(await keysInMemory(), /0x1071/);
     await vm.check("at the remote");
     assert.equal(await a.must("ls /var/lib/libvirt/qemu/save"), "");
     assert.equal(await b.must("find /vms -name '*.save'"), "");

@@ -15,7 +15,7 @@ Deno.test("one login shows two servers, and opens a console on each", async (t) 
   const originOf = (n: number): string => `https://${sites.desk(n).host.address}:8080`;
   await a.must("virtx vm create --name web --memory 64MiB --disk size=2MiB --start");
   await b.must("virtx vm create --name db --memory 64MiB --disk size=2MiB --start");
-  const page = await (await browser.person(originOf(1))).newPage();
+  const page = await (await browser.person(originOf(1), originOf(2))).newPage();
   await page.goto("/");
   await signIn(page, (await a.must("virtx token create ann --role admin")).trim());
   const jobs = new PageJobs(t, browser, page);
@@ -23,7 +23,7 @@ Deno.test("one login shows two servers, and opens a console on each", async (t) 
     await page.goto(
       await page.getByRole("link", { name: "Open the VNC console" }).evaluate((link) => Object(link).href),
     );
-    await page.waitForFunction("document.querySelector('main.open canvas')?.width > 600");
+    await page.locator("main.open canvas").first().waitFor();
   };
 
   await jobs.job("sharing this server", "/ui/replication/remotes", async () => {

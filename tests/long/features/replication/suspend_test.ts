@@ -77,9 +77,14 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
     });
   }
 
-  await step("it stays at the remote after a kill of the source at switchover.taken", async () => {
-    await sites.killAt(2, "switchover.taken", () => b.sh(MOVE));
+  await step("the remote resumes it after a kill at promotion.raised", async () => {
+    await sites.killAt(1, "promotion.raised", () => b.sh(MOVE));
     await requireAt(1);
-    assert.match(await a.must("virtx replica verify web1"), /verified/);
+  });
+
+  await step("it stays at the remote after a kill of the source at switchover.taken", async () => {
+    await sites.killAt(1, "switchover.taken", () => a.sh(MOVE));
+    await requireAt(2);
+    assert.match(await b.must("virtx replica verify web1"), /verified/);
   });
 });

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { RuntimeFacts } from "../../../../domain_xml/copies/guest_hardware.ts";
-import { Runstate } from "../../../../model/enums.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
 import { OFF } from "../../../../model/cluster/desired_state.ts";
@@ -99,9 +98,8 @@ export class Handovers {
       for (const doubt of checked.doubts) control.warn(doubt);
       return checked;
     });
-    const { runstate } = vms.find(vm, VERB);
     const terms = {
-      starts: guest ? runstate !== Runstate.paused : !OFF.includes(runstate),
+      starts: !OFF.includes(vms.find(vm, VERB).runstate),
       keepsFirewall: !options.allow_weaker_firewall,
       guest,
       isFinal: options.no_replica || undefined,

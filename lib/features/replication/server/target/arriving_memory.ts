@@ -103,22 +103,25 @@ export class ArrivingMemory implements AsyncDisposable {
     }
   }
 
-  /** Starts the VM from this memory. Its guest stays paused. */
-  async load(vm: string, facts: RuntimeFacts): Promise<void> {
+  /** Starts the VM from this memory. @param beforeResume runs while the guest is loaded, and has not run */
+  async load(vm: string, facts: RuntimeFacts, beforeResume: () => Promise<void>): Promise<void> {
     const { hypervisor, tree, useCases } = this.site;
     const adapt = (definition: string): string =>
       withSerialLog(withOwnScreenClosed(withRuntimeFacts(definition, facts)), serialLogPath(vm));
     // A write that the file system has lost must show now.
     await this.image.flush();
     await this.writing.disposeAsync();
-    const launchPaused = async (): Promise<void> => {
+    const arrive = async (): Promise<void> => {
       await tree.files.writeAt(
         this.file,
         0,
         saveHeader(adapt(await hypervisor.definition(vm)), STREAM_OFFSET),
       );
       await hypervisor.snapshots.restore(vm, this.file, adapt, { staysPaused: true });
+      // libvirt shows it as migrating until it has run, so nothing else can be done with it meanwhile.
+      await beforeResume();
+      await hypervisor.resume(vm);
     };
-    await useCases.guests.boot(vm, { cloud_init: [] }, { launchPaused });
+    await useCases.guests.boot(vm, { cloud_init: [] }, { arrive });
   }
 }

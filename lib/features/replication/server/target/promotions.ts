@@ -33,7 +33,7 @@ import { allocateThickDisks } from "./arriving_disks.ts";
 import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
 import { requireCurrent } from "./receiver.ts";
 import { memoryMiBOf, requireAcceptsMemory, requireResumable } from "./arriving_memory.ts";
-import { hasNeverRun, type MovedDisk, undefine } from "./handback.ts";
+import { finishResuming, hasNeverRun, type MovedDisk, undefine } from "./resumption.ts";
 import { type OpenSession, pointOf, type Replicas } from "./replicas.ts";
 import { endReservation } from "./reservations.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
@@ -47,14 +47,15 @@ type Promotion = NonNullable<Replication["promotion"]>;
 type Request = z.DataOf<typeof PromoteOptions>;
 
 interface Terms extends Pick<Promotion, "starts" | "isFinal"> {
-  /** Starts the VM from its guest's memory, and leaves it paused. */
-  readonly load?: (() => Promise<void>) | undefined;
+  /** See ArrivingMemory.load. */
+  readonly load?: ((beforeResume: () => Promise<void>) => Promise<void>) | undefined;
 }
 
 const BY_WORD = "the source's word";
 
 /**
- * Turns replicas into VMs. Fault points: `promotion.` and `recorded`, `moved`, `defined`, `loaded`, `done`.
+ * Turns replicas into VMs. Fault points: `promotion.` and `recorded`, `moved`, `defined`, `loaded`, `raised`,
+ * `done`.
  */
 export class Promotions {
   readonly requests: SourceRequests;
@@ -173,7 +174,7 @@ export class Promotions {
       const sent = await this.#replicas.store(record.vm).definition(point);
       await requireResumable(this.#site, guest, { sent, local: plan.xml });
     }
-    const load = guest && memory && ((): Promise<void> => memory.load(record.vm, guest));
+    const load = guest && memory && memory.load.bind(memory, record.vm, guest);
     return [...plan.warnings, ...await this.#begin(record, point, plan, { starts, isFinal, load })];
   }
 
@@ -181,6 +182,7 @@ export class Promotions {
   async resume(vm: string): Promise<void> {
     const starts = await this.#replicas.exclusively(vm, "promote a replica", async () => {
       const record = await this.#site.replications.of(vm);
+      if (record?.isResuming) return await finishResuming(this.#site, vm) === false;
       if (record?.role !== "promoting") return false;
       await this.#finish(record);
       return record.promotion?.starts;
@@ -191,9 +193,15 @@ export class Promotions {
   }
 
   /** Returns why the promoted VM has not started. */
-  async start(vm: string, isLoaded: boolean): Promise<string | undefined> {
-    const failure = isLoaded ? await orRefusal(this.#site.useCases.resume(vm)) : await this.#start(vm);
-    return failure?.message;
+  async start(vm: string): Promise<string | undefined> {
+    const isResumed = await this.#replicas.exclusively(
+      vm,
+      "resume a guest",
+      () => finishResuming(this.#site, vm),
+    );
+    if (isResumed) return undefined;
+    const failure = await this.#start(vm);
+    return failure?.message ?? (isResumed === false ? "it has booted without its memory" : undefined);
   }
 
   async #start(vm: string, control?: WorkflowControl): Promise<VirtxError | undefined> {
@@ -351,34 +359,44 @@ export class Promotions {
       await writeTracking(this.#site, vm, tracking);
       return { arrived: def, xml, warnings: await allocateThickDisks(this.#site, def) };
     });
-    if (load) {
-      // The memory is loaded before the generation is raised, since the source can then still resume it.
-      const refusal = await orRefusal(load());
-      if (refusal && await hasNeverRun(this.#site, vm, disks)) await handBack(errorDetail(refusal));
-      if (refusal) log.warn("the memory of an arriving guest is lost", { vm, reason: refusal.message });
+    let isRaised = false;
+    const raise = async (): Promise<void> => {
+      isRaised = true; // also if the write only seems to fail
+      await replaceRecord(this.#site, record, {
+        role: "source",
+        reported: undefined,
+        discardedAt: undefined,
+        losses: undefined,
+        name,
+        generation: record.generation + 1,
+        ...await reversed(this.#site, record, point, { sent: parseDomainXml(saved).def, arrived }),
+        // The former source keeps its disks as the first point.
+        isArmed: isSwitchover && !isFinal,
+        isEnding: isFinal,
+        isResuming: load && true,
+        origin: isSwitchover ? point.id : undefined,
+        promotion: undefined,
+      });
+    };
+    // The guest only runs once the generation is raised. Until then, its source can still resume it.
+    const refusal = load && await orRefusal(load(async () => {
       await fault?.("promotion.loaded");
+      await endReservation(this.#site, vm);
+      await raise();
+      await fault?.("promotion.raised");
+    }));
+    if (refusal) {
+      if (!isRaised && await hasNeverRun(this.#site, vm, disks)) await handBack(errorDetail(refusal));
+      if (isRaised && (await this.#site.replications.of(vm))?.role !== "source") throw refusal;
     }
     await endReservation(this.#site, vm);
     const losses = await this.#site.associations.arrived(arrivalOf(record, { def: arrived, xml }));
-    await replaceRecord(this.#site, record, {
-      role: "source",
-      reported: undefined,
-      discardedAt: undefined,
-      losses: undefined,
-      name,
-      generation: record.generation + 1,
-      ...await reversed(this.#site, record, point, { sent: parseDomainXml(saved).def, arrived }),
-      // The former source keeps its disks as the first point.
-      isArmed: isSwitchover && !isFinal,
-      isEnding: isFinal,
-      origin: isSwitchover ? point.id : undefined,
-      promotion: undefined,
-    });
+    if (!isRaised) await raise();
     await fault?.("promotion.done");
     await this.#replicas.remove(vm);
     await this.#site.departedDevices.change(vm, () => undefined).catch(ignoring("conflict"));
     log.info("replica promoted", { vm, name, generation: record.generation + 1 });
-    return [...losses, ...warnings].map(String);
+    return [...losses, ...warnings, ...refusal ? [errorDetail(refusal)] : []].map(String);
   }
 
   async #define(

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Takes back the definition of a VM whose guest could not be resumed, so that its source can do that. */
+/** Sees to it that a suspended guest goes on in one of the two clusters, whatever fails here. */
 import { Runstate } from "../../../../model/enums.ts";
 import { runstateOf } from "../../../../host/runstate.ts";
 import { parentOf } from "../../../../posix/files.ts";
 import { nameBelowRoot } from "../../../../storage/location.ts";
 import { rangesMiB } from "../../../../storage/range_copy.ts";
-import type { Site } from "../common/site.ts";
+import { isArriving } from "../../../../libvirt/calls/printing.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
 import { deletionOf } from "../source/demotion.ts";
 
 /** A disk that a promotion has moved out of its replica. */
@@ -45,4 +46,24 @@ export async function undefine(site: Site, vm: string, disks: readonly MovedDisk
   }
   await vms.refresh(vm);
   await useCases.delete(vm, { ...deletionOf(await hypervisor.definition(vm), true), now: true });
+}
+
+/**
+ * Resumes a guest that a failure has left loaded, but paused. Needs the replica's lock.
+ * @returns whether the VM has a guest; undefined if it has not come with one
+ */
+export async function finishResuming(site: Site, vm: string): Promise<boolean | undefined> {
+  const { replications, hypervisor, work, holders, vms } = site;
+  const record = await replications.of(vm);
+  if (!record?.isResuming) return undefined;
+  const hasGuest = await work.onStorage(vm, "resume", async () => {
+    if (isArriving(await hypervisor.state(vm))) {
+      await holders.require(vm, "resume");
+      await hypervisor.resume(vm);
+    }
+    await vms.refresh(vm);
+    return await hypervisor.isActive(vm);
+  });
+  await replaceRecord(site, record, { isResuming: undefined });
+  return hasGuest;
 }
