@@ -92,7 +92,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   DiskUsage: { path: "string", id: "string?", label: "string?", size: "number", physical: "number", snapshots: "number" },
   DiskUsageList: { items: "DiskUsage[]" },
   Drain: { phase: "string", options: "DrainSettings", by: "string", started: "number", ended: "number", bringback: "boolean", problem: "string", vms: "DrainVm[]", guests: "string[]", activity: "HostActivity?" },
-  DrainSettings: { purpose: "string?", deadline: "number?", parallel: "number?", pertarget: "number?", bandwidth: "number?", connections: "number?", postcopy: "boolean?", shutdown: "boolean?", force: "boolean?", ignore_memory: "boolean?", reboot: "boolean?" },
+  DrainSettings: { purpose: "string?", deadline: "number?", parallel: "number?", pertarget: "number?", bandwidth: "number?", connections: "number?", postcopy: "boolean?", shutdown: "boolean?", force: "boolean?", ignore_memory: "boolean?", copy_disks: "boolean?", reboot: "boolean?" },
   DrainVm: { vm: "string", name: "string", state: "string", host: "string", reason: "string", reason_fields: "MessageFields?", interrupted: "boolean" },
   EditStep: { field: "string", what: "string", when: "string", why: "string?", why_fields: "MessageFields?" },
   Effect: { change: "string", kind: "string", name: "string", team: "string?", deleted: "boolean?", vms: "EffectVm[]", vmcount: "number" },

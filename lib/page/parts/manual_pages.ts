@@ -40,6 +40,7 @@ export const MANUAL_PAGES: Readonly<Record<string, string>> = {
   "networks/forwards": "cluster/port-forwards",
   "ha": "cluster/high-availability",
   "replication": "vms/replication",
+  "servers": "cluster/two-servers#one-login-for-both",
   "access": "security/authentication",
   "access/sso": "security/authentication#single-sign-on-sso",
   "access/audit": "security/audit",

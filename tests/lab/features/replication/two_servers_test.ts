@@ -59,7 +59,7 @@ Deno.test("two servers move a guest with its memory, start alone, and show each 
       {
         await using _off = await sites.withoutDaemon(1);
         await sites.refuses(2, "virtx vm start web", /vm replicate web --start-alone/);
-        assert.match(await vm.must("vm replicate --start-alone"), /cannot warn of this/);
+        assert.match(await vm.must("vm replicate --start-alone 2>&1"), /cannot warn of this/);
         await vm.must("vm start");
       }
       await sites.sync(vm);
@@ -95,7 +95,7 @@ Deno.test("two servers move a guest with its memory, start alone, and show each 
     async () => {
       await a.must("virtx remote update b --accept-memory yes");
       await vm.write();
-      assert.match(await vm.must("vm switchover --suspend --no-replica --yes"), /in the trash/);
+      assert.match(await vm.must("vm switchover --suspend --no-replica --yes 2>&1"), /in the trash/);
       vm.at = 1;
       assert.deepEqual(await sites.running(vm), [1]);
       assert.match(await a.must(`cat /var/log/libvirt/qemu/${vm.uuid}.log | grep -c -- -incoming`), /^1/);
