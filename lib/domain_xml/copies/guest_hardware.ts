@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Lets a guest whose memory comes from another cluster resume with this cluster's own definition. */
 import { type CpuModel, cpuModelXml } from "../host/cpu_model.ts";
+import { newDevice, partMiB } from "../live/memory.ts";
+import { memoryMiB } from "../memory_size.ts";
 import { parseFirmware } from "../parse.ts";
 import { isSeed, seedDeviceXml } from "../seed.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
@@ -22,6 +24,16 @@ export interface RuntimeFacts {
   readonly hasSeed: boolean;
   /** The guest-physical address of each memory device, or empty where libvirt does not report it. */
   readonly memoryBases: readonly string[];
+  /** Its virtio-mem devices. A definition only has the sum of what was plugged in after the start. */
+  readonly pluggedMemory: readonly PluggedMemory[];
+}
+
+interface PluggedMemory {
+  readonly mib: number;
+  readonly requestedMiB: number;
+  /** Its PCI address. */
+  readonly bus: number;
+  readonly slot: number;
 }
 
 /** Devices that are no part of a guest's saved state, or only repeat another one. */
@@ -41,11 +53,18 @@ export function runtimeFactsOf(xml: string, cpu: CpuModel | undefined): RuntimeF
       attribute(child(memory, "address"), "base") ??
         attribute(descend(memory, "target", "address"), "base") ?? ""
     ),
+    pluggedMemory: children(devices, "memory").filter(isVirtioMem).map((device) => ({
+      mib: partMiB(device, "size"),
+      requestedMiB: partMiB(device, "requested"),
+      bus: Number(attribute(child(device, "address"), "bus")),
+      slot: Number(attribute(child(device, "address"), "slot")),
+    })),
   };
 }
 
 /** The XML with which the guest resumes. */
-export function withRuntimeFacts(definition: string, { cpu, hasSeed, memoryBases }: RuntimeFacts): string {
+export function withRuntimeFacts(definition: string, facts: RuntimeFacts): string {
+  const { cpu, hasSeed, memoryBases, pluggedMemory } = facts;
   const document = XmlDocument.parse(definition, "domain");
   const { root } = document;
   const devices = root.child("devices");
@@ -60,6 +79,7 @@ export function withRuntimeFacts(definition: string, { cpu, hasSeed, memoryBases
     );
     drive?.remove(drive.child("source"));
   }
+  plugMemory(root, pluggedMemory);
   for (const [index, memory] of (devices?.children.filter(({ name }) => name === "memory") ?? []).entries()) {
     const base = memoryBases[index];
     if (!base) continue;
@@ -78,6 +98,31 @@ export function hardwareDifferences(had: string, gets: string): readonly string[
     ...[...before.difference(after)].map((part) => `would lose ${part}`),
     ...[...after.difference(before)].map((part) => `would get ${part}`),
   ];
+}
+
+/** Takes the devices that the definition lacks out of its boot memory, so the total stays as it is. */
+function plugMemory(root: XmlNode, all: readonly PluggedMemory[]): void {
+  const devices = root.child("devices");
+  const cell = root.child("cpu")?.child("numa")?.child("cell");
+  if (devices === undefined || cell === undefined) return;
+  for (const { mib, requestedMiB, bus, slot } of all.slice(devices.children.filter(isVirtioMem).length)) {
+    const bootMiB = memoryMiB(
+      element("memory", { unit: attribute(cell, "unit") }, attribute(cell, "memory")),
+    );
+    if (mib >= bootMiB) return;
+    cell.set("memory", bootMiB - mib);
+    cell.set("unit", "MiB");
+    const address = { type: "pci", domain: "0x0000", bus: hex(bus), slot: hex(slot), function: "0x0" };
+    devices.append(newDevice(mib, requestedMiB)).append(element("address", address));
+  }
+}
+
+function hex(value: number): string {
+  return `0x${value.toString(16).padStart(2, "0")}`;
+}
+
+function isVirtioMem(device: XmlElement): boolean {
+  return device.name === "memory" && attribute(device, "model") === "virtio-mem";
 }
 
 /** libvirt then refuses to resume the guest unless QEMU offers exactly these features. */
@@ -129,7 +174,7 @@ function deviceText(device: XmlElement): string {
     attribute(device, "model") ?? attribute(child(device, "model"), "type"),
     attribute(child(device, "mac"), "address"),
     attribute(target, "bus") ?? attribute(target, "name") ?? attribute(target, "port"),
-    trimmedText(child(target, "size")),
+    child(target, "size") && `of ${partMiB(device, "size")} MiB`,
     queues && `with ${queues} queues`,
     place.length > 0 && `at ${place.map(([, value]) => value).join(":")}`,
   ];

@@ -76,12 +76,12 @@ function remedy(live: Machine, total: number, slots: Slots): Difference["remedy"
 }
 
 /** A device is no larger than needed, because hosts reserve all of it, and so does a migration. */
-function newDevice(mib: number): XmlElement {
+export function newDevice(mib: number, requestedMiB = mib): XmlElement {
   const parts = [
     sized("size", mib),
     element("node", {}, 0),
     sized("block", UNIT_MIB),
-    sized("requested", mib),
+    sized("requested", requestedMiB),
   ];
   return element("memory", { model: "virtio-mem" }, element("target", {}, parts));
 }
@@ -95,6 +95,6 @@ function sized(name: string, mib: number): XmlElement {
   return element(name, { unit: "MiB" }, mib);
 }
 
-function partMiB(device: XmlElement, name: string): number {
+export function partMiB(device: XmlElement, name: string): number {
   return memoryMiB(descend(device, "target", name));
 }

@@ -60,6 +60,22 @@ Deno.test("a resumed guest finds its memory modules where they were", () => {
   assert.deepEqual(hardwareDifferences(live, resumed), []);
 });
 
+Deno.test("a resumed guest gets its hot-plugged memory out of the definition's total", () => {
+  const withCell = (kib) =>
+    DOMAIN.replace("<cpu mode='host-model'/>", `<cpu><numa><cell memory='${kib}' unit='KiB'/></numa></cpu>`);
+  const device = (kib) =>
+    `<memory model='virtio-mem'><target><size unit='KiB'>${kib}</size><requested unit='KiB'>2048</requested>
+    </target><address type='pci' domain='0x0000' bus='0x00' slot='0x1f' function='0x0'/></memory></devices>`;
+  const live = withCell(48_128).replace("</devices>", device(16_384));
+  const resumed = withRuntimeFacts(withCell(64_512), runtimeFactsOf(live, undefined));
+  assert.deepEqual(hardwareDifferences(live, resumed), []);
+  assert.match(resumed, /<cell memory=.47. unit=.MiB./);
+  assert.match(resumed, /<requested unit=.MiB.>2</);
+
+  const excessive = runtimeFactsOf(DOMAIN.replace("</devices>", device(1 << 30)), undefined);
+  assert.doesNotMatch(withRuntimeFacts(withCell(64_512), excessive), /virtio-mem/);
+});
+
 Deno.test("a save image's header names the offset of its stream", () => {
   assert.equal(streamOffset(saveHeader(DOMAIN, 8_192)), 8_192);
   assert.throws(() => saveHeader(DOMAIN, 512), /too large/);

@@ -142,6 +142,12 @@ const SuspendedGuest = z.object({
   }).optional(),
   hasSeed: z.boolean(),
   memoryBases: z.array(z.string().regex(/^(0x[0-9a-f]{1,16})?$/)).max(256),
+  pluggedMemory: z.array(z.object({
+    mib: z.int().min(1),
+    requestedMiB: z.int().min(0),
+    bus: z.int().min(0).max(255),
+    slot: z.int().min(0).max(31),
+  })).max(256),
 });
 /** The length of QEMU's stream. */
 export const MemoryBegin = z.object({ bytes: z.int().min(1) }).openapi("ReplicaMemoryBegin");

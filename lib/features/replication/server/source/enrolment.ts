@@ -57,7 +57,7 @@ export async function enrol(
       );
     }
     const unannounced = given.startalone && !record.settings.startalone
-      ? await checkStartAlone(remotes, record.remote)
+      ? await checkStartAlone(remotes, record)
       : [];
     await work.onStorage(vm, VERB, async () => {
       if (mode.isDryRun) {
@@ -85,9 +85,11 @@ export async function enrol(
 }
 
 /** Whoever promotes the replica has to be warned, so the remote must know the setting. Returns warnings. */
-async function checkStartAlone(remotes: Remotes, remote: string): Promise<readonly string[]> {
+async function checkStartAlone(remotes: Remotes, record: Replication): Promise<readonly string[]> {
   try {
-    await requireLinkedServers(remotes, remote, "--start-alone");
+    await requireLinkedServers(remotes, record.remote, "--start-alone");
+    // Its capabilities may be known from before it fell silent.
+    await remotes.ask(record);
     return [];
   } catch (error) {
     if (!isAway(error)) throw error;

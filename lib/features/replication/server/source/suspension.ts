@@ -4,6 +4,7 @@ import {
   hardwareDifferences,
   type RuntimeFacts,
   runtimeFactsOf,
+  withRuntimeFacts,
 } from "../../../../domain_xml/copies/guest_hardware.ts";
 import { readCpuModel } from "../../../../domain_xml/host/cpu_model.ts";
 import { libvirtName } from "../../../../domain_xml/libvirt_name.ts";
@@ -88,7 +89,8 @@ export async function openSavedMemory(site: Site, vm: string): Promise<Readable 
 
 /** The remote resumes the guest with the hardware of the definition. */
 async function requireNothingPending({ hypervisor }: Site, vm: string, guest: string): Promise<void> {
-  const differences = hardwareDifferences(guest, await hypervisor.definition(vm));
+  const resumed = withRuntimeFacts(await hypervisor.definition(vm), runtimeFactsOf(guest, undefined));
+  const differences = hardwareDifferences(guest, resumed);
   if (differences.length === 0) return;
   throw new VirtxError(
     "conflict",
