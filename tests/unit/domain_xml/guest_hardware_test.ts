@@ -26,7 +26,7 @@ const DOMAIN = `<domain type='kvm'>
   </devices>
 </domain>`;
 
-function differencesAfter(from, to) {
+function differencesAfter(from: string, to: string) {
   assert.ok(DOMAIN.includes(from), from);
   return hardwareDifferences(DOMAIN, DOMAIN.replace(from, to));
 }
@@ -38,7 +38,7 @@ Deno.test("a guest's hardware does not depend on paths, bridges or screens", () 
 });
 
 Deno.test("a guest's hardware differs by its machine, sizes, models and addresses", () => {
-  const changes = [
+  const changes: [string, string][] = [
     ["q35-7.2", "q35-10.0"],
     ["'kvm'", "'qemu'"],
     ["65536", "98304"],
@@ -61,9 +61,9 @@ Deno.test("a resumed guest finds its memory modules where they were", () => {
 });
 
 Deno.test("a resumed guest gets its hot-plugged memory out of the definition's total", () => {
-  const withCell = (kib) =>
+  const withCell = (kib: number) =>
     DOMAIN.replace("<cpu mode='host-model'/>", `<cpu><numa><cell memory='${kib}' unit='KiB'/></numa></cpu>`);
-  const device = (kib) =>
+  const device = (kib: number) =>
     `<memory model='virtio-mem'><target><size unit='KiB'>${kib}</size><requested unit='KiB'>2048</requested>
     </target><address type='pci' domain='0x0000' bus='0x00' slot='0x1f' function='0x0'/></memory></devices>`;
   const live = withCell(48_128).replace("</devices>", device(16_384));
