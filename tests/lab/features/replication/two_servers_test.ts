@@ -82,6 +82,12 @@ Deno.test("two servers move a guest with its memory, start alone, and show each 
     assert.match(await a.must("virtx audit -o json"), /RemoteLogin/);
     assert.match(await b.must("virtx audit -o json"), /RemoteAdmitVisitor/);
 
+    {
+      await using _off = await sites.withoutDaemon(2);
+      await sites.refuses(1, "virtx remote overview", /Not listed: .*does not answer/);
+      await a.must("virtx remote update b --share viewer && virtx remote update b --share none");
+    }
+
     await b.must("virtx user policy --second-factor yes");
     assert.doesNotMatch(await a.must("virtx remote login b"), /login=/);
     await sites.refuses(1, "virtx remote overview", /requires a second factor/);

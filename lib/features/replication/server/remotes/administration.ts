@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes } from "node:crypto";
 import type { Mode } from "../../../../model/dry_run.ts";
-import { errorDetail, isAway, orRefusal, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, isAway, orFailure, VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../../model/placement_rules.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
@@ -204,7 +204,7 @@ export class RemoteAdministration {
     if (share === undefined || mode?.isDryRun) return;
     await this.#visitors.revokeStale();
     // Otherwise the remote learns of it with the next regular greeting.
-    await orRefusal(this.#remotes.greet(await this.#remotes.named(name), { timeoutMs: GLANCE_MS }));
+    await orFailure(this.#remotes.greet(await this.#remotes.named(name), { timeoutMs: GLANCE_MS }));
   }
 
   async #requireShareable(): Promise<void> {

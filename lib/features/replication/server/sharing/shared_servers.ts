@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { displayName, LOCAL_USER, type Principal, type User } from "../../../../model/access/principal.ts";
-import { errorMessage, orRefusal, VirtxError } from "../../../../model/error.ts";
+import { errorMessage, orFailure, VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
 import { byName } from "../../../../std/by_name.ts";
 import type * as z from "../../../../wire/zod.ts";
@@ -45,7 +45,7 @@ export class SharedServers {
     const [own, ...others] = await Promise.all([
       contentsOf(this.#site),
       ...this.#visibleTo(user).filter(({ peer }) => peer?.share).map(async (remote) => {
-        const answer = await orRefusal(ask(remote));
+        const answer = await orFailure(ask(remote));
         const server = { name: remote.name, local: false };
         if (!(answer instanceof VirtxError)) return { ...answer, ...server, error: "" };
         return { vms: [], problems: [], incomplete: "", ...server, error: errorMessage(answer) };
