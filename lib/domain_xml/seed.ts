@@ -5,6 +5,9 @@ import { attribute, child, descend, element, printXml, type XmlElement } from ".
 import { ifReadable } from "./xml/if_readable.ts";
 import { readXml } from "./xml/read.ts";
 
+/** Marks the drive of a seed whose guest has moved to another cluster, where its file is not. */
+export const EMPTY_SEED_ALIAS = "ua-virtxd-seed";
+
 /** A place for a drive on a controller with index 0. */
 interface Place {
   readonly bus: "scsi" | "sata" | "ide";
@@ -45,7 +48,8 @@ export function seedDeviceXml(uuid: string, xml: string): string {
 
 /** Whether a `<disk>` is a cloud-init seed. A seed is not part of the definition. */
 export function isSeed(disk: XmlElement): boolean {
-  return isBelow(attribute(child(disk, "source"), "file") ?? "", SEEDS_ROOT);
+  return isBelow(attribute(child(disk, "source"), "file") ?? "", SEEDS_ROOT) ||
+    attribute(child(disk, "alias"), "name") === EMPTY_SEED_ALIAS;
 }
 
 function freePlace(domain: XmlElement): Place | undefined {

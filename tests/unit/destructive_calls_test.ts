@@ -42,6 +42,10 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "libvirt/mirror_probe.ts": [1, "its work directory"],
   "storage/nbd/images.ts": [2, "its own sockets"],
   "features/replication/server/source/staging.ts": [2, "its own copies of changes"],
+  "features/replication/server/target/arriving_memory.ts": [
+    5,
+    "its own copy of memory that the source keeps",
+  ],
   "features/replication/server/target/promotions.ts": [1, "the first of two names of a file"],
   "features/replication/server/target/store.ts": [1, "files that no point of the replica needs"],
   "features/networks/server/agent/agent.ts": [1, "its own socket"],

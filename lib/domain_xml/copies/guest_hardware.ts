@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Lets a guest whose memory comes from another cluster resume with this cluster's own definition. */
+import { formatSize } from "../../model/sizes.ts";
 import { type CpuModel, cpuModelXml } from "../host/cpu_model.ts";
 import { newDevice, partMiB } from "../live/memory.ts";
 import { memoryMiB } from "../memory_size.ts";
 import { parseFirmware } from "../parse.ts";
-import { isSeed, seedDeviceXml } from "../seed.ts";
+import { EMPTY_SEED_ALIAS, isSeed, seedDeviceXml } from "../seed.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
 import {
   attribute,
@@ -78,6 +79,7 @@ export function withRuntimeFacts(definition: string, facts: RuntimeFacts): strin
       readXml(seedDeviceXml(trimmedText(root.child("uuid")), definition), "disk"),
     );
     drive?.remove(drive.child("source"));
+    drive?.append(element("alias", { name: EMPTY_SEED_ALIAS }));
   }
   plugMemory(root, pluggedMemory);
   for (const [index, memory] of (devices?.children.filter(({ name }) => name === "memory") ?? []).entries()) {
@@ -174,7 +176,7 @@ function deviceText(device: XmlElement): string {
     attribute(device, "model") ?? attribute(child(device, "model"), "type"),
     attribute(child(device, "mac"), "address"),
     attribute(target, "bus") ?? attribute(target, "name") ?? attribute(target, "port"),
-    child(target, "size") && `of ${partMiB(device, "size")} MiB`,
+    child(target, "size") && `of ${formatSize(partMiB(device, "size"))}`,
     queues && `with ${queues} queues`,
     place.length > 0 && `at ${place.map(([, value]) => value).join(":")}`,
   ];

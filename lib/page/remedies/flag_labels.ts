@@ -59,6 +59,7 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--restart", "Power it off if it runs"],
   ["--shutdown", "Shut down VMs that cannot move"],
   ["--size", "Deployment size"],
+  ["--suspend", "Move with their memory"],
   ["--to", "Remote"],
   ["--tpm-state", "Include the TPM state"],
   ["--trust", "Trust this export"],

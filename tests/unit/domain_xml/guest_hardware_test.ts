@@ -76,6 +76,14 @@ Deno.test("a resumed guest gets its hot-plugged memory out of the definition's t
   assert.doesNotMatch(withRuntimeFacts(withCell(64_512), excessive), /virtio-mem/);
 });
 
+Deno.test("a resumed guest keeps the drive of its seed, also for the next move", () => {
+  const facts = { ...runtimeFactsOf(DOMAIN, undefined), hasSeed: true };
+  const resumed = withRuntimeFacts(DOMAIN, facts);
+  assert.match(resumed, /cdrom/);
+  assert.deepEqual(hardwareDifferences(DOMAIN, resumed), []);
+  assert.deepEqual(runtimeFactsOf(resumed, undefined), facts);
+});
+
 Deno.test("a save image's header names the offset of its stream", () => {
   assert.equal(streamOffset(saveHeader(DOMAIN, 8_192)), 8_192);
   assert.throws(() => saveHeader(DOMAIN, 512), /too large/);

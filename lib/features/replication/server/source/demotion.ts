@@ -137,7 +137,7 @@ async function recordDevices(
  * Unmanaged disks go too: an outdated file at such a path could be attached again, and would be in the way
  * when the disk returns. Their unsent data does not expire, nor do snapshots: nobody has deleted them.
  */
-export function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
+function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
   const written = allDisks(parseDomainXml(xml).def).filter(isWritten);
   const alsoDisks = written.filter((disk) => !ownsStorage(disk) && problemOf(xml, disk.path) === undefined)
     .map(({ path }) => path);

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Sees to it that a suspended guest goes on in one of the two clusters, whatever fails here. */
+import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { allDisks, ownsStorage } from "../../../../model/vm.ts";
 import { Runstate } from "../../../../model/enums.ts";
 import { runstateOf } from "../../../../host/runstate.ts";
 import { parentOf } from "../../../../posix/files.ts";
@@ -7,7 +9,6 @@ import { nameBelowRoot } from "../../../../storage/location.ts";
 import { rangesMiB } from "../../../../storage/range_copy.ts";
 import { isArriving } from "../../../../libvirt/calls/printing.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { deletionOf } from "../source/demotion.ts";
 
 /** A disk that a promotion has moved out of its replica. */
 export interface MovedDisk {
@@ -44,8 +45,11 @@ export async function undefine(site: Site, vm: string, disks: readonly MovedDisk
     if (!await tree.files.lstat(base)) await tree.files.link(tree.at(nameBelowRoot(path)), base);
     await tree.files.syncDirectory(parentOf(base));
   }
+  const unmanaged = allDisks(parseDomainXml(await hypervisor.definition(vm)).def)
+    .filter((disk) => !ownsStorage(disk)).map(({ path }) => path);
+  const alsoDisks = disks.map(({ path }) => path).filter((path) => unmanaged.includes(path));
   await vms.refresh(vm);
-  await useCases.delete(vm, { ...deletionOf(await hypervisor.definition(vm), true), now: true });
+  await useCases.delete(vm, { deletestorage: true, hasMoved: true, alsoDisks, now: true });
 }
 
 /**
