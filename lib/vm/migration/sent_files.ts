@@ -13,6 +13,9 @@ import { delay } from "../../std/delay.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { toMiB } from "../../storage/image.ts";
 
+/** A multiple of any file system's block size. */
+const EDGE_BYTES = 65_536;
+
 /**
  * Those of a definition, also of other branches and of retained disks.
  * @throws VirtxError conflict. It only gives the reason
@@ -74,8 +77,8 @@ export async function sendFiles(
         const readAt = performance.now();
         const data = await layers.read(path, offset, length);
         if (data.length !== length) throw changed(path);
-        // The last chunk gives the copy its length.
-        if (thick || offset + length === bytes || Buffer.compare(data, zeros.subarray(0, length)) !== 0) {
+        const isEdge = offset === 0 || offset + length === bytes;
+        if (thick || isEdge || Buffer.compare(data, zeros.subarray(0, length)) !== 0) {
           await send({ source, id: copies.id, path, offset, data });
           const dueAt = readAt + (bandwidth > 0 ? 1_000 * length / (bandwidth * 2 ** 20) : 0);
           await delay(Math.max(0, dueAt - performance.now()), signal);
@@ -92,19 +95,26 @@ export async function sendFiles(
   });
 }
 
-/** All of a thick file. Of another, what is not a hole, and its last byte. */
+/**
+ * All of a thick file. Of another, what is not a hole, and both ends. The last block gives the copy its
+ * length. QEMU probes the first for the alignment of direct I/O, and takes 4 KiB for a hole. It then crashes
+ * at any data that begins between two such blocks.
+ */
 async function* chunksOf(
   layers: Storage["layers"],
   { path, bytes, thick }: LocalFile,
 ): AsyncGenerator<Range> {
-  let end = 0;
+  let sent = Math.min(EDGE_BYTES, bytes);
+  if (sent > 0) yield { offset: 0, length: sent };
   for await (const extent of thick ? [{ offset: 0, length: bytes }] : layers.extents(path)) {
-    end = extent.offset + extent.length;
-    for (let offset = extent.offset; offset < end; offset += CHUNK_BYTES) {
-      yield { offset, length: Math.min(CHUNK_BYTES, end - offset) };
+    const end = extent.offset + extent.length;
+    for (let offset = Math.max(sent, extent.offset); offset < end; offset = sent) {
+      sent = Math.min(end, offset + CHUNK_BYTES);
+      yield { offset, length: sent - offset };
     }
   }
-  if (end < bytes) yield { offset: bytes - 1, length: 1 };
+  const last = Math.max(sent, Math.floor((bytes - 1) / EDGE_BYTES) * EDGE_BYTES);
+  if (last < bytes) yield { offset: last, length: bytes - last };
 }
 
 function changed(path: string): VirtxError {
