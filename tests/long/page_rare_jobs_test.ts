@@ -71,7 +71,9 @@ Deno.test("an administrator manages hosts, LUNs and appliances in the web UI", a
       "Password": BMC_PASSWORD,
       "Power the host on again after fencing": true,
     });
-    assert.deepEqual(await devices(), [{ ...before, address: bmc.address, poweron: true }]);
+    const after = await devices();
+    assert.equal(after[0]?.last?.action, "test");
+    assert.deepEqual(after, [{ ...before, last: after[0]?.last, address: bmc.address, poweron: true }]);
     await ui.look("fence-devices");
     await ui.does("Remove device virt2");
     assert.deepEqual(await devices(), []);

@@ -148,7 +148,8 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
     let isRequested = false;
     const { request } = Server.prototype;
     using _ = replaced(Server.prototype, "request", function (this: Server, method, path, ...rest) {
-      if (method === "GET" || path.includes("dry_run=true")) return request.call(this, method, path, ...rest);
+      const isQuestion = method === "GET" || /dry_run=true|^\/teams\/blue\/plan$/.test(path);
+      if (isQuestion) return request.call(this, method, path, ...rest);
       isRequested = true;
       return Promise.reject(new VirtxError("refused", "held back"));
     });

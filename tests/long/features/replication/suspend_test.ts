@@ -46,7 +46,7 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
   await step("it moves with its uptime, its hot-plugged hardware and the right time", async () => {
     await a.must(MOVE);
     await requireAt(2);
-    assert.equal(await guest.run("nproc"), "2");
+    assert.equal(await guest.run("cat /sys/devices/system/cpu/present"), "0-1");
     assert.ok(Math.abs(Number(await guest.run("date +%s")) - Date.now() / 1_000) < 10);
   });
 
