@@ -2,6 +2,7 @@
 import type { Libc } from "../posix/libc.ts";
 import { isNfs, mountOf, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
+import { vmDaemon } from "./libvirt_setup.ts";
 import type { Problem } from "./problems.ts";
 import { labelAdvice } from "./selinux_labels.ts";
 import { UNIT_PATH } from "./service_unit.ts";
@@ -26,7 +27,7 @@ export async function platformAdvice(libc: Libc): Promise<readonly Problem[]> {
   if (systemd === undefined) return [];
   const advice = [
     ...selinuxAdvice(libc, await systemd.isActive("sanlock")),
-    ...await labelAdvice(libc),
+    ...await labelAdvice(libc, await vmDaemon(systemd)),
     ...await copyOnWriteAdvice(),
   ];
   const isAlone = (await readIfAny(UNIT_PATH))?.includes("--serf-rpc none") ?? false;

@@ -124,6 +124,18 @@ const LIBVIRT_HINTS: readonly (readonly [said: RegExp, hint: (name: string, prog
       `QEMU may not use io_uring on that host, for example under SELinux: see ${program} vm update --disk PATH,aio=threads.`,
   ],
   [
+    /Cannot delete directory '\/run\/libvirt\/qemu\/[^']+': Device or resource busy/,
+    () =>
+      "SELinux may deny libvirt its mount namespaces, as Debian's policy does. If so, set namespaces = [] in " +
+      "/etc/libvirt/qemu.conf on that host, and restart libvirtd.",
+  ],
+  [
+    /libvirt_iohelper: Permission denied/,
+    () =>
+      "SELinux may not let libvirt save a guest's memory, as with Debian's policy. A snapshot without " +
+      "--memory does not need that.",
+  ],
+  [
     /interface MTU on 'vtx\.([^']+)'/,
     (network, program) =>
       `The managed network ${network} is not set up on that host: see ${program} network get ${network}.`,

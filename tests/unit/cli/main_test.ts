@@ -295,6 +295,8 @@ Deno.test("a failure says what and why, with the request, and its kind decides t
       /virtx host list shows/,
     ],
     ['internal error: Failed to get "write" lock', /Another process has its disk open/],
+    ["Cannot delete directory '/run/libvirt/qemu/2-web.shm': Device or resource busy", /namespaces = \[\]/],
+    ["cannot execute binary /usr/lib/libvirt/libvirt_iohelper: Permission denied", /without --memory/],
   ];
   for (const [said, hint] of hints) {
     const libvirt = { code: 1, domain: 10, level: 2, message: said };

@@ -50,11 +50,11 @@ Deno.test("the storage is advised a label under SELinux, unless it has one or is
       "/proc/self/mountinfo": `9 1 0:5 / /vms rw - ${fileSystem} source rw`,
     };
     const attribute = () => Promise.resolve(`system_u:object_r:${type}:s0\0`);
-    return (await labelAdvice({ findKernelFile: (path) => files[path], attribute }))[0]?.todo;
+    return (await labelAdvice({ findKernelFile: (path) => files[path], attribute }, "virtqemud"))[0]?.todo;
   };
   assert.equal(
     await todo("0", "root_t"),
-    "semanage fcontext -a -t virt_image_t '/vms(/.*)?' && restorecon -R /vms",
+    "semanage fcontext -a -t virt_image_t '/vms(/.*)?' && restorecon -R /vms && systemctl try-restart virtqemud",
   );
   assert.equal(await todo("1", "virt_image_t"), undefined);
   assert.equal(await todo("1", "root_t", "nfs4"), undefined);
