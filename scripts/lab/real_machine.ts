@@ -67,13 +67,13 @@ export async function realMachine(lab: LabRecord, index: number, progress: Progr
     };
   }
   const cpu = index % 2 === 0 ? KVM_CPU : OLDER_KVM_CPU;
-  // The test turns enforcement on, once the lab's own setup is done.
-  const security = lab.platform === "selinux" ? ["security=selinux", "enforcing=0"] : ["selinux=0"];
+  // A test turns enforcement on after the lab's own setup. Debian's kernel ignores selinux=0.
+  const security = lab.platform === "selinux" ? ["security=selinux", "enforcing=0"] : ["lsm=yama"];
   return {
     image: await labelledImage(progress),
     emulator: [...await newerQemu("x86_64", progress), "-machine", "q35", "-cpu", cpu],
     // libvirtd could start before udev has loaded KVM.
-    parameters: ["console=ttyS0", "modules_load=kvm_amd", "apparmor=0", ...security, ...SLOW_SYSTEMD],
+    parameters: ["console=ttyS0", "modules_load=kvm_amd", ...security, ...SLOW_SYSTEMD],
     clock: "slow",
   };
 }
