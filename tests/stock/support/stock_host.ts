@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { run } from "../../../scripts/command.ts";
+import { type CommandOutput, run } from "../../../scripts/command.ts";
 import { EXECUTABLE } from "../../../scripts/executable.ts";
 import { exists } from "../../../scripts/files.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
@@ -40,14 +40,19 @@ export class StockHost extends Desk implements AsyncDisposable {
     this.tunnel = await openTunnel(this.host, this.scratch);
   }
 
-  /** Runs a command that must succeed and leave no work for later. Returns its standard output. */
-  async virtx(line: string): Promise<string> {
-    const began = performance.now();
-    const { code, stdout, stderr } = await run([`${this.scratch}/virtx`, ...line.split(" ")], {
+  /** Runs a command that may fail. */
+  async attempt(line: string): Promise<CommandOutput> {
+    return await run([`${this.scratch}/virtx`, ...line.split(" ")], {
       cwd: this.scratch,
       env: { VIRTX_API_SERVER: `unix:${this.scratch}/api` },
       timeoutMs: this.host.patienceMs,
     });
+  }
+
+  /** Runs a command that must succeed and leave no work for later. Returns its standard output. */
+  async virtx(line: string): Promise<string> {
+    const began = performance.now();
+    const { code, stdout, stderr } = await this.attempt(line);
     const said = `${this.host.name}: virtx ${line}\n${stdout}${stderr}`;
     const took = seconds(performance.now() - began);
     print(code === 0 ? `${this.host.name}: virtx ${line} (${took})\n` : said); // steps take minutes
