@@ -16,11 +16,11 @@ type Parts = Pick<Core, "monitor" | "operations" | "files" | "hypervisor">;
 export function restWhileIdle(
   held: AsyncDisposableStack,
   { monitor, operations, files, hypervisor }: Parts,
-  listeners: { readonly connections: number },
+  listeners: { hasConnections(): boolean },
 ): void {
   let revision = monitor.revision;
   const look = (): void => {
-    const isBusy = monitor.revision !== revision || !hypervisor.connected || listeners.connections > 0 ||
+    const isBusy = monitor.revision !== revision || !hypervisor.connected || listeners.hasConnections() ||
       files.refusal() !== undefined || files.hasWaitedFor(REST_BEAT_MS / 2) ||
       [...monitor.domains()].some(isActive) || operations.list({ state: "running", limit: 1 }).length > 0;
     revision = monitor.revision;

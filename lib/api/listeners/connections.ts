@@ -3,7 +3,7 @@ import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { networkOf, type SocketName } from "../../posix/socket_addresses.ts";
 import type { Sockets } from "../../posix/sockets.ts";
-import { regularly, wake } from "../../std/regularly.ts";
+import { regularly } from "../../std/regularly.ts";
 import type { RequestsOfConnection } from "../pipeline/exchange.ts";
 
 /** Limits for connections. */
@@ -284,6 +284,12 @@ export class ConnectionKeeper implements Disposable {
     return count;
   }
 
+  /** Unlike {@link count}, it checks first, since passes are rare while the host rests. */
+  hasConnections(): boolean {
+    this.#passOn();
+    return this.count > 0;
+  }
+
   /** Records a request on a unix socket. */
   askedOnUnix(): RequestsOfConnection {
     this.stir();
@@ -304,7 +310,6 @@ export class ConnectionKeeper implements Disposable {
 
   /** Has the next pass take place, because something has happened on a connection. */
   stir(): void {
-    wake();
     this.#calmAt = undefined;
   }
 

@@ -20,6 +20,7 @@ import type { Connection, RequestsOfConnection } from "../pipeline/exchange.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { isStreamed, largeBodyOf } from "../../http/respond.ts";
+import { wake } from "../../std/regularly.ts";
 import type { HostAddress, HostRequest } from "./host_server.ts";
 import {
   type ListenerPlan,
@@ -110,6 +111,10 @@ export class Listeners implements AsyncDisposable {
   /** The URLs of the listeners, with the ports that the system chose. */
   get addresses(): readonly string[] {
     return this.#open.map((listener) => listener.address);
+  }
+
+  hasConnections(): boolean {
+    return this.#keeper.hasConnections();
   }
 
   /** The number of connections a moment ago. */
@@ -317,6 +322,8 @@ export class Listeners implements AsyncDisposable {
   ): Response | Promise<Response> {
     // RFC 9112 §3.2. All else relies on a valid URL.
     if (!this.#urls.isValid(request.url)) return refuseHost();
+    // The daemon's own probes of its listeners must not keep it from resting.
+    if (!request.url.endsWith("/healthz")) wake();
     const response = this.#api.fetch(request, connection);
     if (response instanceof Promise) {
       connection.held.busyUntil(info.completed);

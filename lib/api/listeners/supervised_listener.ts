@@ -5,6 +5,7 @@ import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
+import { pauseFor } from "../../std/regularly.ts";
 import { Pending } from "../../std/pending.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import { errnoCode } from "../../posix/errno.ts";
@@ -144,13 +145,18 @@ export class SupervisedListener {
       (error: unknown) => end(errorMessage(error)),
     );
     try {
+      let waitedMs = 0;
       for (let silent = 0;;) {
         await delay(probeMs, watching.signal).catch(() => {}); // closed
         if (signal.aborted) return undefined;
         if (ended !== undefined) return ended;
         const lost = listener.lost?.();
         if (lost !== undefined) return lost;
-        silent = await this.#answers(listener) ? 0 : silent + 1;
+        waitedMs += probeMs;
+        if (silent > 0 || waitedMs >= pauseFor(probeMs)) {
+          waitedMs = 0;
+          silent = await this.#answers(listener) ? 0 : silent + 1;
+        }
         if (silent >= DEAF_AFTER) return "it does not answer any more";
         if (this.#retiring?.retire?.() !== false) this.#retiring = undefined;
         if (this.#retiring === undefined && listener.isOutdated?.()) return OUTDATED;

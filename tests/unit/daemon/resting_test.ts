@@ -45,7 +45,9 @@ Deno.test("a single host rests only while nothing can happen, and wakes at once"
   const monitor = { revision: 0, domains: () => [state], onEvent: listen };
   const operations = { list: () => Array(state.operations), watch: listen };
   const files = { refusal() {}, hasWaitedFor: () => state.hangs };
-  restWhileIdle(held, { monitor, operations, files, hypervisor: state } as never, state);
+  restWhileIdle(held, { monitor, operations, files, hypervisor: state } as never, {
+    hasConnections: () => state.connections > 0,
+  });
   const runs = { usual: 0, paced: 0 };
   held.use(regularly(1_000, () => runs.usual++));
   held.use(new Job(() => runs.paced++, { everyMs: 15_000, keepsPace: true }));

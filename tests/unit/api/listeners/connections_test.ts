@@ -9,6 +9,7 @@ import { BODY_MAX_BYTES } from "../../../../lib/model/limits.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
 import { Sockets } from "../../../../lib/posix/sockets.ts";
 import { delay } from "../../../../lib/std/delay.ts";
+import { quietMs } from "../../../../lib/std/regularly.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../../support/api_fixture.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
@@ -346,4 +347,17 @@ Deno.test("the limits leave descriptors for everything else, however few there a
     assert.ok(total <= descriptors / 4 && total >= 8 && perClient < total && perClient >= 4);
   }
   assert.ok(limitsFor(1_048_576).total <= 4_096);
+});
+
+Deno.test("a request wakes a resting host, and a probe of its health does not", async () => {
+  await using scene = await serve();
+  const wakes = async (request: string): Promise<boolean> => {
+    using connection = await connect(scene.to);
+    const before = performance.now();
+    await send(connection, request);
+    await connection.read(new Uint8Array(1));
+    return quietMs() <= performance.now() - before;
+  };
+  assert.equal(await wakes(HEALTH), false);
+  assert.equal(await wakes(HEALTH.replace("/healthz", "/vms")), true);
 });
