@@ -119,6 +119,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
   assert.deepEqual(listed(uuid), [
     "attended_reboot",
     "backup_pools",
+    "cold_copies",
     "cordon",
     "cpu_threads",
     "fs_freeze",

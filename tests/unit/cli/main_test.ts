@@ -144,6 +144,7 @@ Deno.test("host get shows the host's capabilities", async () => {
   assert.deepEqual(capabilities, [
     "attended_reboot",
     "backup_pools",
+    "cold_copies",
     "cordon",
     "cpu_threads",
     "fs_freeze",

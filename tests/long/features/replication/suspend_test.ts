@@ -51,15 +51,14 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
   });
 
   await step("the source resumes it if the remote cannot load its memory", async () => {
+    const leftovers = (): Promise<string> => a.must("virsh list --all --name; virtx trash list -o name");
+    const before = await leftovers();
     const { acting } = await sites.haltAt(1, "promotion.defined", () => b.sh(MOVE));
     await a.must("printf garbage | dd of=$(find /vms -name memory.save) bs=1M seek=4 conv=notrunc");
     sites.hosts.daemon(1).process.kill("SIGCONT");
     assert.match(Object(await acting).stderr, /cannot resume the guest.*its guest was resumed/s);
     await requireAt(2);
-    assert.equal(
-      (await a.must("virsh list --all --name; virtx trash list -o name | grep -c web1")).trim(),
-      "1",
-    );
+    assert.equal(await leftovers(), before);
   });
 
   for (

@@ -350,7 +350,7 @@ Deno.test("the limits leave descriptors for everything else, however few there a
 });
 
 Deno.test("a request wakes a resting host, and a probe of its health does not", async () => {
-  await using scene = await serve();
+  await using scene = await serve("TCP", {});
   const wakes = async (request: string): Promise<boolean> => {
     using connection = await connect(scene.to);
     const before = performance.now();

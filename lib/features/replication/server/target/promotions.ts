@@ -182,7 +182,10 @@ export class Promotions {
   async resume(vm: string): Promise<void> {
     const starts = await this.#replicas.exclusively(vm, "promote a replica", async () => {
       const record = await this.#site.replications.of(vm);
-      if (record?.isResuming) return await finishResuming(this.#site, vm) === false;
+      if (record?.isResuming) {
+        await this.#replicas.remove(vm); // with its copy of the guest's memory
+        return await finishResuming(this.#site, vm) === false;
+      }
       if (record?.role !== "promoting") return false;
       await this.#finish(record);
       return record.promotion?.starts;
