@@ -93,7 +93,10 @@ Deno.test("the routes of replication, vaults and adoption do not scan the VMs of
       line,
       () => refusal ? sites.refuses(site, `virtx ${line}`, refusal) : sites.desk(site).must(`virtx ${line}`),
     );
-    if (line.startsWith("vm switchover")) await sites.desk(2).must("virtx vm kill web --yes");
+    if (line.startsWith("vm switchover")) {
+      assert.deepEqual(faults, []);
+      await sites.desk(2).must("virtx vm kill web --yes");
+    }
     if (line === "remote login a") {
       // A host that does not hold the CA sends this to one that does.
       const { spec } = await sites.hosts.daemon(1).json<{ spec: { id: string } }>(

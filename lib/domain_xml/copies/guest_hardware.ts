@@ -17,16 +17,25 @@ import {
   type XmlElement,
 } from "../xml/element.ts";
 import { readXml } from "../xml/read.ts";
+import { variablesFile } from "./variables.ts";
 
 /** What a start has settled about a guest's hardware, and its definition leaves open. */
 export interface RuntimeFacts {
   /** What the guest needs of a host's CPU. Missing if there is nothing to compare. */
   readonly cpu?: CpuModel | undefined;
+  /** The flash image of its UEFI firmware. libvirt before 9.2 chooses it at a start, but not at a restore. */
+  readonly firmware?: Firmware | undefined;
   readonly hasSeed: boolean;
   /** The guest-physical address of each memory device, or empty where libvirt does not report it. */
   readonly memoryBases: readonly string[];
   /** Its virtio-mem devices. A definition only has the sum of what was plugged in after the start. */
   readonly pluggedMemory: readonly PluggedMemory[];
+}
+
+interface Firmware {
+  readonly loader: string;
+  readonly isSecure: boolean;
+  readonly hasSmm: boolean;
 }
 
 interface PluggedMemory {
@@ -46,9 +55,11 @@ const HOST_CPU_MODES = ["host-passthrough", "maximum"];
 
 /** @param xml of a running guest */
 export function runtimeFactsOf(xml: string, cpu: CpuModel | undefined): RuntimeFacts {
-  const devices = child(readXml(xml, "domain"), "devices");
+  const domain = readXml(xml, "domain");
+  const devices = child(domain, "devices");
   return {
     cpu,
+    firmware: firmwareOf(domain),
     hasSeed: children(devices, "disk").some(isSeed),
     memoryBases: children(devices, "memory").map((memory) =>
       attribute(child(memory, "address"), "base") ??
@@ -65,12 +76,13 @@ export function runtimeFactsOf(xml: string, cpu: CpuModel | undefined): RuntimeF
 
 /** The XML with which the guest resumes. */
 export function withRuntimeFacts(definition: string, facts: RuntimeFacts): string {
-  const { cpu, hasSeed, memoryBases, pluggedMemory } = facts;
+  const { cpu, firmware, hasSeed, memoryBases, pluggedMemory } = facts;
   const document = XmlDocument.parse(definition, "domain");
   const { root } = document;
   const devices = root.child("devices");
   const ownCpu = root.child("cpu");
   if (cpu && ownCpu && !hasHostCpu(ownCpu)) pinCpu(ownCpu, cpu);
+  if (firmware && !hasChosenFirmware(root)) pinFirmware(root, firmware, variablesFile(definition));
   const seed = devices?.children.find(isSeed);
   if (!hasSeed) devices?.remove(seed);
   else if (seed === undefined) {
@@ -100,6 +112,37 @@ export function hardwareDifferences(had: string, gets: string): readonly string[
     ...[...before.difference(after)].map((part) => `would lose ${part}`),
     ...[...after.difference(before)].map((part) => `would get ${part}`),
   ];
+}
+
+export function hasChosenFirmware(domain: XmlElement): boolean {
+  return trimmedText(descend(domain, "os", "loader")) !== "";
+}
+
+function firmwareOf(domain: XmlElement): Firmware | undefined {
+  const loader = descend(domain, "os", "loader");
+  if (attribute(loader, "type") !== "pflash") return undefined;
+  return {
+    loader: trimmedText(loader),
+    isSecure: attribute(loader, "secure") === "yes",
+    hasSmm: attribute(descend(domain, "features", "smm"), "state") === "on",
+  };
+}
+
+function pinFirmware(
+  root: XmlNode,
+  { loader, isSecure, hasSmm }: Firmware,
+  variables: string | undefined,
+): void {
+  const os = root.child("os");
+  if (os === undefined || variables === undefined) return;
+  os.set("firmware", undefined);
+  os.remove(os.child("firmware"));
+  const flash = { readonly: "yes", secure: isSecure ? "yes" : "no", type: "pflash" };
+  os.put(os.child("loader"), element("loader", flash, loader));
+  if (os.child("nvram") === undefined) os.append(element("nvram", {}, variables));
+  if (!hasSmm) return;
+  const features = root.child("features") ?? root.append(element("features"));
+  if (features.child("smm") === undefined) features.append(element("smm", { state: "on" }));
 }
 
 /** Takes the devices that the definition lacks out of its boot memory, so the total stays as it is. */

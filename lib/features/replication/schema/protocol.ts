@@ -140,6 +140,8 @@ const SuspendedGuest = z.object({
     added: z.array(CpuWord).max(1_024),
     removed: z.array(CpuWord).max(1_024),
   }).optional(),
+  firmware: z.object({ loader: z.string().max(4_096), isSecure: z.boolean(), hasSmm: z.boolean() })
+    .optional(),
   hasSeed: z.boolean(),
   memoryBases: z.array(z.string().regex(/^(0x[0-9a-f]{1,16})?$/)).max(256),
   pluggedMemory: z.array(z.object({

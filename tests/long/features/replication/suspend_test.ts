@@ -87,3 +87,20 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
     assert.match(await b.must("virtx replica verify web1"), /verified/);
   });
 });
+
+Deno.test("a guest with Secure Boot moves with its memory, there and back", async () => {
+  await using sites = await TwoSites.up();
+  const a = sites.desk(1);
+  const b = sites.desk(2);
+  await a.must("virtx remote update b --accept-memory yes");
+  await b.must("virtx remote update a --accept-memory yes");
+  const flags = "--memory 128MiB --firmware uefi --secure-boot --tpm --disk size=1MiB --start -q";
+  const uuid = (await a.must(`virtx vm create --name efi ${flags}`)).trim();
+  await a.must("virtx vm replicate efi --to b --every 1d && virtx replica sync efi");
+  for (const [from, to] of [[a, b], [b, a]] as const) {
+    await from.must("virtx vm switchover efi --suspend --yes");
+    assert.match(await to.must(`virsh domstate ${uuid} --reason`), /running \((unpaused|restored)\)/);
+    assert.match(await to.must(`virsh dumpxml ${uuid}`), /<loader [^>]*secure='yes'/);
+  }
+  await a.must("virtx vm restart efi --force");
+});

@@ -4,10 +4,13 @@ import { withSerialLog } from "../../../../domain_xml/devices/character_devices.
 import { withOwnScreenClosed } from "../../../../domain_xml/devices/screens.ts";
 import {
   hardwareDifferences,
+  hasChosenFirmware,
   type RuntimeFacts,
   withRuntimeFacts,
 } from "../../../../domain_xml/copies/guest_hardware.ts";
 import { cpuModelXml } from "../../../../domain_xml/host/cpu_model.ts";
+import { parseDomainCapabilities } from "../../../../domain_xml/host/domain_capabilities.ts";
+import { readXml } from "../../../../domain_xml/xml/read.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { parsePlatform } from "../../../../domain_xml/platform.ts";
 import { saveHeader } from "../../../../libvirt/save_image.ts";
@@ -44,16 +47,22 @@ export function requireAcceptsMemory({ name, acceptsMemory }: Remote): void {
  */
 export async function requireResumable(
   { hypervisor }: Site,
-  { cpu }: RuntimeFacts,
+  { cpu, firmware }: RuntimeFacts,
   xml: { readonly sent: string; readonly local: string },
 ): Promise<void> {
   const refuse = (why: string): VirtxError =>
     new VirtxError("conflict", `its guest cannot resume there: ${why}; switch over without --suspend`);
   const differences = hardwareDifferences(xml.sent, xml.local);
   if (differences.length > 0) throw refuse(`it ${differences.join(", and ")}`);
-  if (cpu === undefined) return;
   const { arch, machine, emulator, domainType: virttype } = parsePlatform(xml.local);
-  const comparison = await hypervisor.compareCpu(cpuModelXml(cpu), { arch, machine, emulator, virttype });
+  const kind = { arch, machine, emulator, virttype };
+  // The remote only chooses among this host's firmware. Any other path would show it a file of the host.
+  if (firmware && !hasChosenFirmware(readXml(xml.local, "domain"))) {
+    const { loaders } = parseDomainCapabilities(await hypervisor.domainCapabilities(kind));
+    if (!loaders.includes(firmware.loader)) throw refuse("that host lacks its firmware");
+  }
+  if (cpu === undefined) return;
+  const comparison = await hypervisor.compareCpu(cpuModelXml(cpu), kind);
   if (comparison.verdict === "incompatible") throw refuse(comparison.reason);
 }
 
