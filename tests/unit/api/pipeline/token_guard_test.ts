@@ -192,11 +192,15 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
           await blue.isRefused(line, request, /Cannot replace/, 404);
           continue;
         }
+        if (line === "POST /remotes/{name}/login") {
+          await blue.isRefused("POST /remotes/other/login", {}, /without a scope/, 403);
+          continue;
+        }
         if (/ \/(account\/|login$|enrolment)/.test(line)) continue; // they act on the sender's own account
         assert.match(
           line,
           /^GET | \/(placement\/\w+|oidc\/device|session(\/\w+)?|cluster\/(hosts|certificates\/expired))$/,
-          "a change without a check",
+          `${line} is a change without a check`,
         );
         continue;
       }
