@@ -52,3 +52,9 @@ export function readIdempotencyKey(headers: Headers): string | undefined {
   const message = `must be 1 to ${KEY_MAX} visible ASCII characters`;
   throw invalidRequest([{ field: "Idempotency-Key", message }]);
 }
+
+/**
+ * Marks an item of a batch. Programs look for the note "completed" in its audit entries, also if it is so
+ * quick that it has no entry of its own for its end.
+ */
+export const BATCH_ITEM = "batch-item";

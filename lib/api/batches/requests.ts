@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { BATCH_ITEM } from "../../http/preferences.ts";
 import type { ApiRequest } from "../../client/routes.ts";
 import { problemError, toError } from "../../http/answer_error.ts";
 import { effectsIn } from "../../http/effects.ts";
@@ -20,7 +21,7 @@ const LOOK_MAX_MS = 500;
 const FAILED_LOOKS_MAX = 240;
 
 /** Without the wait, a request that is refused would be answered, and audited, as accepted. */
-const PREFER_OUTCOME = "respond-async, wait=1";
+const PREFER_OUTCOME = `respond-async, wait=1, ${BATCH_ITEM}`;
 
 export type SendRequest = (request: Request) => Response | Promise<Response>;
 

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { BATCH_ITEM } from "../../http/preferences.ts";
 import type { AuditEvent, AuditTrail } from "../../access/audit_trail.ts";
 import { auditedObject, withoutUrlSecrets } from "../../access/audit_values.ts";
 import type { Health } from "../../diagnostics/health.ts";
@@ -130,7 +131,9 @@ export class Auditing implements Disposable {
     const answered = { ...event, status, note: withoutUrlSecrets(notes.join("; ")) || undefined };
     if (operation === undefined || operation.state !== "running" && status !== 202) {
       const entry = withEdit(answered, exchange, status < 400 && !isDryRun);
-      return inBackground(this.#write({ ...entry, warning: operation?.warning }));
+      const isItem = exchange.request.headers.get("prefer")?.includes(BATCH_ITEM);
+      const note = entry.note ?? (isItem && operation?.state === "completed" ? operation.state : undefined);
+      return inBackground(this.#write({ ...entry, note, warning: operation?.warning }));
     }
     inBackground(this.#write(answered));
     // A request that repeats an Idempotency-Key does not see the edits of the first one.

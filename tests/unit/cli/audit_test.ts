@@ -68,6 +68,7 @@ Deno.test("the audit log tells who deleted a VM, and what it looked like", async
         status,
         result,
       ]]);
+      assert.equal(answered[0].note === "completed", result === "done");
     }
     await virtx("vm kill idle2 --yes");
   });
