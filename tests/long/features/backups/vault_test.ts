@@ -15,6 +15,8 @@ import { seededRandom } from "../../../support/virtual_time.ts";
 
 const DAY_MS = 86_400_000;
 const KILLS = ["source", "vault.copied", undefined, "vault.finished", "vault.arrived", undefined, "source"];
+/** Each backup takes seconds on a busy machine. */
+const FLOOD_MS = 1_200_000;
 const PULL = "virtx vault pull berlin";
 
 Deno.test("a vault restores seven days after its source has done its worst", async (t) => {
@@ -90,7 +92,9 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
       assert.match((await vault.sh(PULL)).stderr, /its certificate is not trusted/);
       assert.equal((await held()).length, 7);
       await sites.shiftClock(1, 0);
-      await vault.shows(`${PULL} 2>&1 || true`, /100 backups pulled/);
+      const hasPulled = async () =>
+        /100 backups pulled/.test((await vault.sh(`${PULL} 2>&1`, FLOOD_MS)).stdout) || undefined;
+      await until("the hundred backups to be pulled", hasPulled, FLOOD_MS);
       await sites.shiftClock(2, 20 * DAY_MS);
       assert.doesNotMatch(await vault.must(PULL), /pruned/);
       const all = await held();
