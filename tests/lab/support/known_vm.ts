@@ -2,12 +2,14 @@
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import type { Backup } from "../../../lib/model/storage/backup.ts";
+import { until } from "../../../scripts/lab/until.ts";
 import { CliHost } from "./cli_host.ts";
 import type { LabCluster } from "./lab_cluster.ts";
 import { allDisks, type Vm } from "../../../lib/model/vm.ts";
 
 export const BLOCK_BYTES = 65_536;
 const BLOCKS = 32;
+const RESTORE_TIMEOUT_MS = 120_000;
 
 /** For each disk, the byte that fills each of its blocks. */
 export type Content = readonly (readonly number[])[];
@@ -108,6 +110,14 @@ export class KnownVm {
     const to = this.at % this.desks.length + 1;
     await this.must(`vm migrate --host virt${to}`);
     this.at = to;
+  }
+
+  /** Until a live restore is over, only its QEMU can read the disks: their tables are in its cache. */
+  async untilRestored(): Promise<void> {
+    await until(`the end of the live restore of ${this.name}`, async () => {
+      const definition = await this.desk.must(`virsh dumpxml --inactive ${this.uuid}`);
+      return !definition.includes("virtxd-streams") || undefined;
+    }, RESTORE_TIMEOUT_MS);
   }
 
   /** Asserts that the files which libvirt names have the content. qemu-img follows their headers. */

@@ -33,6 +33,7 @@ Deno.test("a vault keeps what the source deletes, and the source's report says s
   await sites.refuses(2, "virtx backup restore web --live", /run twice.*pass --yes/s);
   await vault.must("virtx backup restore web --live --yes");
   vm.at = 2;
+  await vm.untilRestored();
   await vm.check("restored in the vault");
   checkScene("vault accept", await json("accept berlin --yes"));
   await source.must("virtx vault delete vault2 --yes");
