@@ -42,6 +42,7 @@ const OF_SESSIONS = [
   "SessionAuthorize",
   "SessionCallback",
   "OidcDevice",
+  "RemoteLogin",
 ];
 
 Deno.test("every operation says whom it is meant for: viewers only read, and only hosts do what is between hosts", async () => {
@@ -131,6 +132,7 @@ Deno.test("a change that has no dry run refuses the parameter, before anything i
       "SessionAuthorize",
       "SessionCallback",
       "OidcDevice",
+      "RemoteLogin",
       "FenceDeviceTest",
       "HostJoin",
       "HostCertificatesRenewExpired",

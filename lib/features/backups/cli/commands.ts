@@ -187,7 +187,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     arguments: [OF_VM, LATEST],
     flags: [{ name: "note", value: "<text>", summary: "Why it is kept" }],
     examples: [{
-      command: 'virtx backup protect web2 --note "before the upgrade"',
+      command: "virtx backup protect web2 --note 'before the upgrade'",
       summary: "The latest one",
     }],
     load: async () => ({ run: (await import("./backup_update.ts")).protect }),

@@ -20,7 +20,7 @@ async function words(line: string, env: Record<string, string> = {}, now = 1_000
 }
 
 Deno.test("commands, flags and their choices are offered", async () => {
-  assert.deepEqual(await words("v"), ["vm", "version"]);
+  assert.deepEqual(await words("v"), ["vm", "vault", "version"]);
   assert.deepEqual(await words("vm re"), [
     "replicate",
     "release",

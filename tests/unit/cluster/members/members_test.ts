@@ -243,11 +243,11 @@ function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly 
 Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
   assert.equal(
     announcing(["ha"]).caps,
-    "yyPYDC61YKKm5IML2njNsQ_98_RXhpOH2CEpBzBZNiTTajpE7hkC2HggNebGinpOXRRdoB0WMnna",
+    "yyPYDC61YKKmKLMN5IML2njNsQ_98_RXhpOH2CEpBzBZNiTTajpE7hkC2HggNebGinpOXRRdoB0WMnna",
   );
   assert.equal(
     capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
-    "attended_reboot backup_pools cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks sample skip_backup user_data",
+    "attended_reboot backup_pools cold_copies cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks sample skip_backup user_data",
   );
   const members = new Members(silentLogger, ["one", "two"]);
   members.replace([withTags(announcing(["one"]))]);
@@ -273,7 +273,7 @@ Deno.test("unknown text in the tag gives a host no capability", () => {
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
     assert.equal(
       capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]),
-      "attended_reboot backup_pools cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks skip_backup user_data",
+      "attended_reboot backup_pools cold_copies cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks skip_backup user_data",
     );
   });
   fc.assert(property, { seed: 1 });
