@@ -24,7 +24,7 @@ import { throughSudo } from "./root.ts";
 const USAGE = `deno task lab COMMAND [--name LAB]
 
   up [--hosts N] [--sites N] [--insecure] [--real] [--sanlock] [--watchdog] [--ceph] [--time-scale FACTOR]
-     [--platform kvm|selinux|arm64]
+     [--platform kvm|selinux|arm64|san|zfs]
                                       starts a lab, adds hosts to it, or repairs it. The hosts are a secure
                                       cluster of the virtxd that deno task build has made; with --insecure
                                       they have only libvirt and Serf, which let everybody in. With --real
@@ -34,7 +34,8 @@ const USAGE = `deno task lab COMMAND [--name LAB]
                                       --ceph starts a Ceph cluster, and adds its pool rbd://vms. With
                                       --time-scale 0.2, virtxd polls and retries five times as often. With
                                       --sites 2, virt1 and virt2 are two clusters that share no storage.
-                                      --platform makes real hosts with Debian 13 and an emulated KVM
+                                      --platform makes real hosts with Debian 13 and an emulated KVM, or
+                                      with an empty disk for GFS2 (san) or ZFS
   page                                prints the address of a secure lab's web page and a token for it, and
                                       adds a small Linux as an image for new VMs
   down [--all]                        ends a lab, or all of them, and removes their files

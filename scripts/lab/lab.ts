@@ -214,7 +214,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     throw new Error("An arm64 lab has one host, which cannot run this machine's virtxd: add --insecure");
   }
   if (platform && (options.sanlock || options.watchdog)) {
-    throw new Error(`The hosts of the platform ${platform} have no sanlock`);
+    throw new Error(`sanlock cannot be chosen for the platform ${platform}`);
   }
   const sites = (old ?? options).sites ?? 1;
   if ((options.sites ?? sites) !== sites) throw new Error(`Lab ${name} has ${sites} site(s): end it first`);

@@ -99,10 +99,13 @@ export class RealHost extends LabHost {
     return new Date(start + (Date.now() - start) / CLOCK_SLOWDOWN).toISOString();
   }
 
-  /** The first host is the NFS server. Every host mounts /vms from it, with the manual's options. */
+  /**
+   * The first host is the NFS server. Every host mounts /vms from it, with the manual's options. On a SAN,
+   * that is up to the test.
+   */
   async #shareStorage(): Promise<void> {
     const [first, ...others] = this.lab.hosts;
-    if (first === undefined || others.length === 0) return;
+    if (first === undefined || others.length === 0 || this.lab.platform === "san") return;
     // The mount is retried until the first host has booted.
     const mount = `mkdir -p /vms
       echo '${first.name}:/srv/vms /vms nfs vers=4.2,hard,_netdev 0 0' >/etc/fstab

@@ -13,6 +13,11 @@ const SUITES = ["bookworm", "trixie"] as const;
 const PACKAGES = ["systemd-sysv", "dbus", "libpam-systemd", "openssh-server", "nfs-kernel-server"];
 const FRESH_ROOT = `${ROOT}/scripts/fresh_root.sh`;
 const REAL_ROOT = fileURLToPath(new URL("real_root.sh", import.meta.url));
+/** Debian has ZFS in contrib, and its ordinary kernel has ext4 as a module. */
+const STORAGE_PREAMBLE = `sed -i 's/ main$/ main contrib/' /etc/apt/sources.list && apt-get update
+mkdir -p /usr/share/initramfs-tools/modules.d
+printf 'crc32c_generic\\next4\\n' >/usr/share/initramfs-tools/modules.d/root
+`;
 /** The size of the disk. The image only takes the space that is used. */
 const DISK_SIZE = "8G";
 /** Unpacking and configuring Debian's packages takes minutes. */
@@ -53,15 +58,36 @@ export async function labelledImage(progress: Progress): Promise<RealImage> {
   return await debianImage("trixie", `${await installLine()} ${selinux}`, progress);
 }
 
-async function debianImage(suite: string, install: string, progress: Progress): Promise<RealImage> {
-  const sources = await Promise.all([FRESH_ROOT, REAL_ROOT].map((path) => Deno.readTextFile(path)));
+/** The image of a Debian 13 with sanlock, GFS2, OCFS2 and ZFS. Compiling ZFS takes 15 CPU minutes. */
+export async function storageImage(progress: Progress): Promise<RealImage> {
+  const lines = await Promise.all([
+    installLine("sanlock", "storage/leases.md"),
+    installLine("corosync", "storage/san.md"),
+    installLine("linux-headers", "storage/zfs.md"),
+  ]);
+  const packages = lines.flatMap((line) => line.split(" ").slice(2));
+  // The kernel for clouds has no cluster file systems.
+  const kernel = "linux-image-amd64 linux-image-cloud-amd64-";
+  const install = `${await installLine()} ${packages.join(" ")} ocfs2-tools ${kernel}`;
+  return await debianImage("trixie", install, progress, STORAGE_PREAMBLE);
+}
+
+/** @param preamble shell commands that run before anything is installed */
+async function debianImage(
+  suite: string,
+  install: string,
+  progress: Progress,
+  preamble: string = "",
+): Promise<RealImage> {
+  const script = preamble + await Deno.readTextFile(REAL_ROOT);
+  const sources = [await Deno.readTextFile(FRESH_ROOT), script];
   const name = `real-${await hashOf([...PACKAGES, DISK_SIZE, install, ...sources])}`;
   const directory = await cached(
     `${ROOT}/.lab/cache/${suite}`, // a lock each, so that both build at once
     name,
     (work) =>
       progress.step(`Image of real hosts: Debian ${suite} with libvirt, QEMU and Serf`, async () => {
-        await build(suite, install, work);
+        await build(suite, install, script, work);
         return `${work}/image`;
       }),
   );
@@ -78,12 +104,12 @@ export function imageIn(directory: string): RealImage {
   };
 }
 
-async function build(suite: string, install: string, work: string): Promise<void> {
+async function build(suite: string, install: string, setup: string, work: string): Promise<void> {
   const image = `${work}/image`;
   const { disk, kernel, initramfs, key } = imageIn(image);
   await Deno.mkdir(image);
   await must(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-C", "lab", "-f", key]);
-  const script = [await Deno.readTextFile(REAL_ROOT), "sh", install, await Deno.readTextFile(`${key}.pub`)];
+  const script = [setup, "sh", install, await Deno.readTextFile(`${key}.pub`)];
   const options = ["--keep", "--packages", PACKAGES.join(" ")];
   // However this process ends, the script ends with it, and so do all processes that the script has started.
   const make = ["setpriv", "--pdeathsig", "KILL", FRESH_ROOT, ...options, suite, "sh", "-c", ...script];

@@ -4,8 +4,8 @@ import { cached, hashOf } from "../guest/image_cache.ts";
 import { ROOT } from "../paths.ts";
 import type { Progress } from "../progress.ts";
 import { armImage } from "./arm_image.ts";
-import { labelledImage, type RealImage, realImage } from "./real_image.ts";
-import type { LabRecord } from "./state.ts";
+import { labelledImage, type RealImage, realImage, storageImage } from "./real_image.ts";
+import { labDirectory, type LabRecord } from "./state.ts";
 import { unpackDebian } from "./unpacked_debian.ts";
 
 export interface RealMachine {
@@ -42,6 +42,10 @@ const SLOW_SYSTEMD = [
     .map((name) => `systemd.mask=${name}.service`),
 ];
 
+/** Where hosts of the platforms `san` and `zfs` have an empty disk. */
+export const SECOND_DISK = "/dev/disk/by-id/virtio-lun";
+const SECOND_DISK_BYTES = 16 * 2 ** 30;
+
 const EMULATOR_PACKAGES = ["qemu-system-x86", "qemu-system-arm"];
 
 /**
@@ -66,6 +70,15 @@ export async function realMachine(lab: LabRecord, index: number, progress: Progr
       clock: "real",
     };
   }
+  if (lab.platform === "san" || lab.platform === "zfs") {
+    const machine = ["-machine", "q35", "-cpu", STOCK_CPU, ...await secondDisk(lab, index)];
+    return {
+      image: await storageImage(progress),
+      emulator: [...await newerQemu("x86_64", progress), ...machine],
+      parameters: ["console=ttyS0", "lsm=yama", ...SLOW_SYSTEMD],
+      clock: "slow",
+    };
+  }
   const cpu = index % 2 === 0 ? KVM_CPU : OLDER_KVM_CPU;
   // A test turns enforcement on after the lab's own setup. Debian's kernel ignores selinux=0.
   const security = lab.platform === "selinux" ? ["security=selinux", "enforcing=0"] : ["lsm=yama"];
@@ -76,6 +89,18 @@ export async function realMachine(lab: LabRecord, index: number, progress: Progr
     parameters: ["console=ttyS0", "modules_load=kvm_amd", ...security, ...SLOW_SYSTEMD],
     clock: "slow",
   };
+}
+
+/** QEMU's arguments for {@link SECOND_DISK}. On a SAN, all hosts have the same one. */
+async function secondDisk(lab: LabRecord, index: number): Promise<readonly string[]> {
+  const path = `${labDirectory(lab.name)}/lun${lab.platform === "san" ? "" : index + 1}`;
+  using file = await Deno.open(path, { create: true, write: true });
+  await file.truncate(SECOND_DISK_BYTES);
+  return [
+    ...["-drive", `id=lun,if=none,file=${path},format=raw,file.locking=off,cache=unsafe`],
+    // A high PCI slot keeps the system's disk first.
+    ...["-device", "virtio-blk-pci,drive=lun,serial=lun,share-rw=on,addr=0x10"],
+  ];
 }
 
 /** The command that runs Debian 13's QEMU with its own libraries, whichever QEMU this machine has. */

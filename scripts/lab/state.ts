@@ -23,7 +23,7 @@ export interface HostRecord {
   readonly address: string;
 }
 
-export const PLATFORMS = ["kvm", "selinux", "arm64"] as const;
+export const PLATFORMS = ["kvm", "selinux", "arm64", "san", "zfs"] as const;
 export type Platform = typeof PLATFORMS[number];
 
 export interface LabRecord {
@@ -43,7 +43,7 @@ export interface LabRecord {
   readonly sites?: number;
   /** Whether hosts are virtual machines, see real_host.ts. */
   readonly real?: boolean;
-  /** For real hosts other than stock Debian without KVM, see real_machine.ts. All of these have /dev/kvm. */
+  /** For real hosts other than stock Debian without KVM, see real_machine.ts. */
   readonly platform?: Platform;
   /** Whether hosts have sanlock and libvirt's plugin for it. On bare hosts it is installed, and no more. */
   readonly sanlock?: boolean;

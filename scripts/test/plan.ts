@@ -89,7 +89,9 @@ export function planRun(options: Options, facts: Facts): Plan {
 /** A whole suite gets the whole check, once. A selection gets a check of its types. */
 function checksFor(options: Options, files: readonly string[], facts: Facts): readonly Part[] {
   if (options.tier === "rest" || options.quick) return []; // they follow the default tier, which has it
-  const isSuite = options.paths.some((path) => /^tests\/(?!(arm64|kvm|selinux|stock)$)[^/]+$/.test(path));
+  const isSuite = options.paths.some((path) =>
+    /^tests\/(?!(arm64|kvm|san|selinux|stock|zfs)$)[^/]+$/.test(path)
+  );
   if (isSuite && !options.changed) {
     return (options.shard?.index ?? 1) === 1 ? [checkStep(facts.durations)] : [];
   }

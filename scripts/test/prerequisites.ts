@@ -18,7 +18,7 @@ export function packagesFor(files: readonly string[], dependencies: Dependencies
     has(/^tests\/(?!unit|lab|fresh)/) || users.some((user) => loaded.has(user));
   return [
     ...Object.entries(BEYOND_DEMO).filter(([, users]) => isUsed(users)).map(([name]) => name),
-    ...has(/^tests\/(arm64|debians|fresh|kvm|long|selinux|stock)\//) ? FRESH_ROOT_PACKAGES : ["git"],
+    ...has(/^tests\/(arm64|debians|fresh|kvm|long|san|selinux|stock|zfs)\//) ? FRESH_ROOT_PACKAGES : ["git"],
     // Other long tests than those named after them use a browser or Ceph too.
     ...has(/^tests\/(lab\/(.*\/)?page_|long\/)/) ? BROWSER_PACKAGES : [],
     ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
