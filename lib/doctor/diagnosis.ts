@@ -8,6 +8,7 @@ import type { Credentials } from "../pki/credentials.ts";
 import { CredentialStore } from "../pki/credentials.ts";
 import { Libc } from "../posix/libc.ts";
 import { LocalFiles } from "../posix/local_files.ts";
+import { MOUNTS_FILE } from "../posix/mounts.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
@@ -23,6 +24,7 @@ import { defectAdvice, type EngineReport, engineReport } from "./defect_advice.t
 import { engineVersions } from "./engine_versions.ts";
 import { fenceProblems } from "../features/ha/doctor/fence_problems.ts";
 import { guestfsAdvice } from "../features/backups/doctor/guestfs_advice.ts";
+import { gfs2Findings, gfs2Host } from "./gfs2_problems.ts";
 import { haProblems } from "../features/ha/doctor/ha_problems.ts";
 import { hypervisorProblems } from "./hypervisor_problems.ts";
 import { importAdvice } from "./import_advice.ts";
@@ -32,7 +34,13 @@ import { networkAdvice } from "../features/networks/doctor/network_advice.ts";
 import { permissionProblems } from "./permission_problems.ts";
 import { bootProblems, serviceProblems } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
-import { hungPoolProblems, sameClientProblems, storageAdvice, storageProblems } from "./storage_problems.ts";
+import {
+  hungPoolProblems,
+  poolMounts,
+  sameClientProblems,
+  storageAdvice,
+  storageProblems,
+} from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
 import { grantAdvice, scopedUsers, tokenAdvice } from "./token_advice.ts";
 import { askVirtxd, localServer } from "./told.ts";
@@ -40,6 +48,7 @@ import { isSingleHost } from "../setup/service_unit.ts";
 import { planSingleHost } from "../setup/single_host.ts";
 import { snapperProblems } from "../storage/btrfs_flaws.ts";
 import { secureBootToolAdvice, secureBootVmAdvice } from "./secure_boot_advice.ts";
+import { zfsFindings } from "./zfs_findings.ts";
 
 /** The state of a host and its cluster. */
 export interface Diagnosis {
@@ -73,7 +82,10 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   );
   const isMember = credentials !== undefined || problems.found.length > 0;
   const isSingle = await isSingleHost();
-  const hung = await hungPoolProblems(libc);
+  const mounts = poolMounts(libc.readKernelFile(MOUNTS_FILE));
+  const gfs2 = await attempt(problems, "GFS2", () => gfs2Findings(gfs2Host(libc), mounts));
+  problems.add(...gfs2?.others ?? []);
+  const hung = gfs2?.blocking.length ? gfs2.blocking : await hungPoolProblems(libc);
   if (hung.length > 0) {
     problems.add(...hung);
     await checkWithoutStorage(libc, problems, isMember && !isSingle);
@@ -125,6 +137,8 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   for (const [what, check] of Object.entries(checks)) {
     problems.add(...await attempt(problems, what, check) ?? []);
   }
+  const zfs = await attempt(problems, "ZFS", () => zfsFindings(libc, mounts));
+  problems.add(...zfs?.problems ?? []);
   const advice = await attempt(
     problems,
     "the platform",
@@ -154,6 +168,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     problems: problems.found,
     advice: [
       ...advice ?? [],
+      ...zfs?.advice ?? [],
       ...forVms ?? [],
       ...forTokens ?? [],
       ..."away" in told ? [] : caFindings(told, "advice"),

@@ -106,7 +106,7 @@ function toProblem({ message }: { readonly message: string }): Problem {
 }
 
 /** The mount of the shared storage, and then those below /vms/ds. None if the first one is not known. */
-function poolMounts(mounts: string): readonly Mount[] {
+export function poolMounts(mounts: string): readonly Mount[] {
   const own = mountOf(`${SHARED_ROOT}/ds`, mounts);
   return own === undefined ? [] : [own, ...mountsIn(mounts).filter(({ path }) => isBelow(path, IMAGES_ROOT))];
 }
@@ -114,6 +114,7 @@ function poolMounts(mounts: string): readonly Mount[] {
 /** What to type against a harmful option. */
 function mountAgain(mount: Mount): string {
   const { path, source } = mount;
+  if (mount.type === "ocfs2") return 'move its files to GFS2, see "A cluster with only a SAN" in the manual';
   const line = isNfs(mount) ? `write "${source} ${path} nfs vers=4.2,hard 0 0"` : "remove the option";
   return `${line} in /etc/fstab, move or stop the VMs of this host, and run umount ${path} && mount ${path}`;
 }

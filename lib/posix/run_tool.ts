@@ -18,6 +18,8 @@ export interface Tool {
    * Its environment, beside LC_ALL and PATH. Other users can read the arguments of a process, but not this.
    */
   readonly env?: Readonly<Record<string, string>>;
+  /** Its standard input, which other users cannot read either. */
+  readonly input?: string;
 }
 
 export const IP: Tool = { path: "/usr/sbin/ip", from: "iproute2", timeoutMs: 10_000, answers: true };
@@ -65,19 +67,22 @@ export async function runTool(
 
 /** Starts a tool whose output and end the caller follows. @throws VirtxError conflict: it is not installed */
 export function spawnTool(
-  { path, from, answers, env }: Omit<Tool, "timeoutMs">,
+  { path, from, answers, env, input }: Omit<Tool, "timeoutMs">,
   args: readonly string[],
 ): Deno.ChildProcess {
   try {
-    return new Deno.Command(path, {
+    const child = new Deno.Command(path, {
       args: [...args],
       cwd: "/",
       clearEnv: true,
       env: { LC_ALL: "C", PATH: "/usr/sbin:/usr/bin", ...env },
-      stdin: "null",
+      stdin: input === undefined ? "null" : "piped",
       stdout: answers ? "piped" : "null",
       stderr: "piped",
     }).spawn();
+    // If the tool ends without reading, its exit code tells why.
+    if (input !== undefined) new Blob([input]).stream().pipeTo(child.stdin).catch(() => {});
+    return child;
   } catch (error) {
     // The runtime permits only programs that were there when it started.
     if (!(error instanceof Deno.errors.NotFound || error instanceof Deno.errors.NotCapable)) throw error;

@@ -30,8 +30,12 @@ import { joinAddresses, SERF_FILES } from "./serf_settings.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
 import { allOrNothing, type SetupTools } from "./setup_tools.ts";
 import { onSharedStorage } from "./shared_files.ts";
-import { STATE_DIRECTORY } from "../model/paths.ts";
+import { IMAGES_ROOT, STATE_DIRECTORY } from "../model/paths.ts";
 import { keepHostUuid } from "./libvirt_setup.ts";
+import { Libc } from "../posix/libc.ts";
+import { mountOf, MOUNTS_FILE } from "../posix/mounts.ts";
+import { clusterLockProblem } from "../storage/mount_flaws.ts";
+import { Problems } from "./problems.ts";
 import { isSingleHost } from "./service_unit.ts";
 
 /**
@@ -41,12 +45,23 @@ import { isSingleHost } from "./service_unit.ts";
  */
 export async function init(options: SetupOptions, report: Report, backup?: Backup): Promise<void> {
   const plan = await examineHost(options);
+  if (!backup && (await isSingleHost() || !await readCredentials())) requireClusterWideLocks();
   report.line(`Setting up ${plan.name} at ${plan.address} as the first host of its cluster`);
   const isStarted = await beginCluster(plan, report, {
     backup: backup && await withSigningAuthority(backup),
   });
   if (isStarted) await awaitCluster(1);
   await explain(plan, isStarted, report);
+}
+
+/** Only a new cluster is refused. One that exists must stay repairable, and `doctor` reports its flaw. */
+function requireClusterWideLocks(): void {
+  using libc = Libc.open();
+  const mount = mountOf(IMAGES_ROOT, libc.readKernelFile(MOUNTS_FILE));
+  const what = mount && clusterLockProblem(mount);
+  const problems = new Problems();
+  if (what) problems.add({ what, todo: 'use GFS2 as in "A cluster with only a SAN" in the manual' });
+  problems.throwIfAny();
 }
 
 /**

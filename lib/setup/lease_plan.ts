@@ -8,7 +8,8 @@ import { Libc } from "../posix/libc.ts";
 import { mountOf, MOUNTS_FILE } from "../posix/mounts.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
-import { CEPHFS_IO_TIMEOUT_S, leaseTimingFlaw } from "../storage/mount_flaws.ts";
+import { configuredGfs2StallS } from "../storage/gfs2/stall.ts";
+import { leaseTimingFlaw, leastIoTimeoutS } from "../storage/mount_flaws.ts";
 import { valuesOf } from "./key_value_files.ts";
 import type { Problem } from "./problems.ts";
 import { hasFixedFireTimeout, SANLOCK } from "./sanlock_daemon.ts";
@@ -119,11 +120,15 @@ async function timingObstacles(): Promise<readonly Problem[]> {
     await readIfAny(DEFAULT_CONFIG_PATH) ?? "",
     "lease-io-timeout",
   );
-  const what = leaseTimingFlaw(mountOf(SHARED_ROOT, libc.readKernelFile(MOUNTS_FILE)), fixed ?? Number(own));
+  const mount = mountOf(SHARED_ROOT, libc.readKernelFile(MOUNTS_FILE));
+  const stallS = mount?.type === "gfs2" ? await configuredGfs2StallS() : undefined;
+  const what = leaseTimingFlaw(mount, fixed ?? Number(own), stallS);
+  if (mount === undefined || what === undefined) return [];
+  const least = leastIoTimeoutS(mount, stallS);
   const todo = fixed === undefined
-    ? `write lease-io-timeout = ${CEPHFS_IO_TIMEOUT_S} into ${DEFAULT_CONFIG_PATH}`
-    : `set ioTimeoutS to ${CEPHFS_IO_TIMEOUT_S} in ${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}, then drain and reboot each host`;
-  return what === undefined ? [] : [{ what, todo }];
+    ? `write lease-io-timeout = ${least} into ${DEFAULT_CONFIG_PATH}`
+    : `set ioTimeoutS to ${least} in ${SHARED_ROOT}/${LOCK_DIRECTORY}/${TIMING_FILE}, then drain and reboot each host`;
+  return [{ what, todo }];
 }
 
 /** What sanlock.conf needs in a cluster with this time. sanlock before 3.9 ignores it. */

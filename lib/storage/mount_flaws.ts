@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isNfs, type Mount } from "../posix/mounts.ts";
 
+const UNLOCKED = "QEMU does not notice if another host uses the same disk";
+
 /** What happens because of an option of mount(8) or nfs(5). */
 const HARM: readonly (readonly [option: RegExp, harm: string])[] = [
   [/^soft(err)?$/, "after a short failure of the server, writes of VMs are lost"],
-  [/^nolock$|^local_lock=(all|posix)$/, "QEMU does not notice if another host uses the same disk"],
+  [/^nolock$|^local_lock=(all|posix)$/, UNLOCKED],
 ];
 
 /** The same for NFS only. */
@@ -18,27 +20,62 @@ const NFS_HARM: typeof HARM = [
 /** Options with which a file system harms VMs, each as a sentence. */
 export function mountFlaws(mount: Mount): readonly string[] {
   const harms = isNfs(mount) ? [...HARM, ...NFS_HARM] : HARM;
-  return mount.options.flatMap((option) => {
+  const problems = mount.options.flatMap((option) => {
     const harm = harms.find(([harmful]) => harmful.test(option))?.[1];
     return harm === undefined ? [] : [`${mount.path} is mounted with the option ${option}: ${harm}`];
   });
+  const locks = clusterLockProblem(mount);
+  return locks === undefined ? problems : [...problems, locks];
+}
+
+/** Why the locks of a file system on a shared LUN stay on one host. Undefined if they do not. */
+export function clusterLockProblem({ type, path, options }: Mount): string | undefined {
+  // OCFS2 that was formatted for one host cannot be shared at all.
+  const isLocalOcfs2 = options.includes("heartbeat=none") && !options.some(isClusterStack);
+  if (type !== "gfs2" && (type !== "ocfs2" || isLocalOcfs2)) return undefined;
+  if (options.includes("localflocks")) return `${path} is mounted with the option localflocks: ${UNLOCKED}`;
+  const hasDlm = options.some((option) => isClusterStack(option) && option !== "cluster_stack=o2cb");
+  if (type === "gfs2" || hasDlm) return undefined;
+  return `${path} is OCFS2 with the stack o2cb, whose locks stay on one host: ${UNLOCKED}`;
+}
+
+function isClusterStack(option: string): boolean {
+  return option.startsWith("cluster_stack=");
 }
 
 /** With Ceph's default session_timeout, a dead client is evicted within 80 s. Guests survive 6 timeouts. */
 export const CEPHFS_IO_TIMEOUT_S = 20;
+/** What is allowed for a BMC to cut the power, and for another host to replay the journal. */
+export const GFS2_RECOVERY_S = 30;
+/** With corosync's default token and consensus times, and no delay of the fence. */
+const GFS2_DEFAULT_STALL_S = 7 + GFS2_RECOVERY_S;
+const SURVIVED_TIMEOUTS = 6;
 
-export function isCephFs({ type }: Pick<Mount, "type">): boolean {
+function isCephFs({ type }: Pick<Mount, "type">): boolean {
   return type === "ceph" || type === "fuse.ceph-fuse";
+}
+
+/** Whether the other hosts cannot use a file system for a while after one has died. */
+export function stallsWhenHostDies(mount: Pick<Mount, "type">): boolean {
+  return isCephFs(mount) || mount.type === "gfs2";
+}
+
+/** The shortest I/O timeout with which leases outlast that stall. */
+export function leastIoTimeoutS(mount: Mount, gfs2StallS: number = GFS2_DEFAULT_STALL_S): number {
+  if (isCephFs(mount)) return CEPHFS_IO_TIMEOUT_S;
+  return mount.type === "gfs2" ? Math.floor(gfs2StallS / SURVIVED_TIMEOUTS) + 1 : 0;
 }
 
 /** Why leases with this I/O timeout cannot hold on a mount, or undefined if they can. */
 export function leaseTimingFlaw(
   mount: Mount | undefined,
   ioTimeoutS: number | undefined,
+  gfs2StallS: number = GFS2_DEFAULT_STALL_S,
 ): string | undefined {
-  if (!mount || !isCephFs(mount) || ioTimeoutS === undefined || ioTimeoutS >= CEPHFS_IO_TIMEOUT_S) {
-    return undefined;
-  }
-  return `${mount.path} is CephFS, which stalls for up to 80 s when a host dies: with lease-io-timeout = ` +
-    `${ioTimeoutS}, sanlock then kills the guests of healthy hosts. It must be at least ${CEPHFS_IO_TIMEOUT_S}`;
+  if (!mount || ioTimeoutS === undefined) return undefined;
+  const least = leastIoTimeoutS(mount, gfs2StallS);
+  if (!(ioTimeoutS < least)) return undefined;
+  const [name, stallS] = isCephFs(mount) ? ["CephFS", 80] : ["GFS2", gfs2StallS];
+  return `${mount.path} is ${name}, which stalls for up to ${stallS} s when a host dies: with ` +
+    `lease-io-timeout = ${ioTimeoutS}, sanlock then kills the guests of healthy hosts. It must be at least ${least}`;
 }

@@ -6,7 +6,7 @@ import type { Libc } from "../posix/libc.ts";
 import type { Mount } from "../posix/mounts.ts";
 import { runTool, type Tool } from "../posix/run_tool.ts";
 
-const ZFS: Tool = { path: "/usr/sbin/zfs", from: "zfsutils-linux", timeoutMs: 5_000, answers: true };
+export const ZFS: Tool = { path: "/usr/sbin/zfs", from: "zfsutils-linux", timeoutMs: 5_000, answers: true };
 /** cryptsetup gives its devices such UUIDs. Those of dm-verity and dm-integrity also begin with CRYPT. */
 const CRYPT_UUID = /^CRYPT-(LUKS\d|PLAIN|LOOPAES|TCRYPT|BITLK|FVAULT2)-/;
 /** Devices whose data is in a file or on a server, which may be encrypted. */

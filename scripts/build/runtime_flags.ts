@@ -21,6 +21,8 @@ export const RUNTIME_FLAGS: readonly string[] = [
   // systemctl: reboots a host that is drained; itself: lib/iscsi/probe_command.ts
   "--allow-run=/usr/bin/guestfish,/usr/bin/ipmitool,/usr/bin/qemu-img,/usr/sbin/dmsetup," +
   "/usr/sbin/iscsiadm,/usr/sbin/lvm,/usr/sbin/zfs," +
+  "/usr/sbin/corosync-cmapctl,/usr/sbin/corosync-quorumtool,/usr/sbin/dlm_tool,/usr/sbin/gfs2_edit," +
+  "/usr/sbin/fence_ipmilan,/usr/sbin/fence_redfish," + // gfs2_problems.ts
   "/usr/bin/virt-fw-vars,/usr/local/bin/virt-fw-vars," +
   "/usr/bin/gzip,/usr/bin/xz,/usr/bin/zstd,/usr/bin/bzip2,/usr/bin/lzop," +
   "/usr/sbin/sanlock,/usr/bin/qemu-io,/usr/bin/qemu-nbd,/usr/bin/ceph," +

@@ -185,6 +185,7 @@ export class DefinitionChecker {
         ...await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),
+        ...unreservedDisks(def, old, this.#o.storage.pools),
         ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),
       ],
     };
@@ -559,6 +560,16 @@ function storageRoom(
   if (most <= available) return none;
   const message = msg`the new disks can grow to ${ceilSize(most)}, but ${freeText}`;
   return { obstacles: [], warnings: [fieldIssue(field, message)] };
+}
+
+/** Warns about new thick disks on ZFS, which accepts a preallocation and allocates nothing. */
+function unreservedDisks(def: Vmdef, old: Vmdef | undefined, pools: Storage["pools"]): readonly FieldIssue[] {
+  const before = new Set(old === undefined ? [] : allDisks(old).map(({ path }) => path));
+  const message = msg`a thick disk reserves no space on ZFS; give its dataset a reservation instead`;
+  return namedDisks(def)
+    .filter(([, { path, prov }]) => prov === DiskProvisioning.thick && !before.has(path))
+    .filter(([, { path }]) => pools.typeOf(path) === "zfs")
+    .map(([field]) => fieldIssue(`${field}.prov`, message));
 }
 
 /** Warns about new LUNs with a `prov`, which the prototype would have wiped. */

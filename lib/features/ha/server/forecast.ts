@@ -17,7 +17,7 @@ import {
   nfsLeaseSeconds,
 } from "../../../posix/mounts.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
-import { isCephFs } from "../../../storage/mount_flaws.ts";
+import { stallsWhenHostDies } from "../../../storage/mount_flaws.ts";
 import { isCurrent } from "../model/bmc_trigger.ts";
 import { failoverTime, type ProofMethod } from "../model/failover_time.ts";
 import type { FenceDevices } from "./fence/devices.ts";
@@ -56,8 +56,8 @@ export async function forecast(
 
 async function fenceMethods(o: ForecastOptions, root: Mount | undefined): Promise<Map<string, ProofMethod>> {
   const devices = o.devices?.all ?? [];
-  // CephFS stalls when a host dies, which looks like an outage to the others.
-  const usesHeartbeats = !devices.every(isPoolDevice) && !(root && isCephFs(root));
+  // Such a stall looks like an outage to the others.
+  const usesHeartbeats = !devices.every(isPoolDevice) && !(root && stallsWhenHostDies(root));
   const unread = unlessDefect(o.log, "cannot read heartbeats");
   const beating = usesHeartbeats ? await beatingHosts(o).catch(unread) : undefined;
   const methods = new Map<string, ProofMethod>();

@@ -238,3 +238,18 @@ Deno.test("a name that another VM of the cluster has is refused, and given to a 
   await update("there", true);
   assert.equal((await vms.get(second)).def.name, "there");
 });
+
+Deno.test("a thick disk gets a warning on ZFS, where it reserves nothing", async () => {
+  await using host = await VmHost.start();
+  const warnings = async (prov: DiskProvisioning) => {
+    const vmdef = { ...DB1, osdisk: diskAt("/vms/ds/db1/disk0.qcow2", { size: 8, prov }) };
+    return told((await host.vms.checkCreate({ vmdef, host: "" })).warnings).filter((one) => /ZFS/.test(one));
+  };
+  assert.deepEqual(await warnings(DiskProvisioning.thick), []);
+  host.storage.pools.typeOf = () => "zfs";
+  assert.deepEqual(await warnings(DiskProvisioning.thin), []);
+  assert.match(
+    (await warnings(DiskProvisioning.thick)).join(),
+    /^vmdef\.osdisk\.prov: a thick disk reserves no/,
+  );
+});
