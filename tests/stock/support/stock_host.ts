@@ -34,9 +34,14 @@ export class StockHost extends Desk implements AsyncDisposable {
   }
 
   override async reboot(): Promise<void> {
+    await super.reboot();
+    await this.reconnect();
+  }
+
+  /** Needed after the host has booted again. */
+  async reconnect(): Promise<void> {
     await this.tunnel[Symbol.asyncDispose]();
     await Deno.remove(`${this.scratch}/api`).catch(() => {}); // ssh may have removed it
-    await super.reboot();
     this.tunnel = await openTunnel(this.host, this.scratch);
   }
 

@@ -49,16 +49,25 @@ export class StockVm {
 
   /** Checks the disk's content, the number of overlays, and that QEMU is confined. */
   async check(overlays: number): Promise<void> {
+    const said = await this.on.must(`${this.#readBack}
+      find ${this.place.directory} -name '*.layer-*.qcow2' | wc -l
+      ps -o user:20=,label:80= -p "$(</run/libvirt/qemu/${this.place.domain}.pid)"`);
+    assert.deepEqual(said.split(/\s+/), [`${overlays}`, "libvirt-qemu", `libvirt-${this.uuid}`, "(enforce)"]);
+  }
+
+  /** Checks only the content, for hosts without AppArmor. */
+  async checkContent(): Promise<void> {
+    await this.on.must(this.#readBack);
+  }
+
+  /** A script that fails unless the disk has the blocks that were written, and zeros behind them. */
+  get #readBack(): string {
     const reads = Array.from(
       { length: this.#blocks + 1 },
       (_, at) => `-c 'read -q -P ${at < this.#blocks ? at + 1 : 0} ${at * BLOCK} ${BLOCK}'`,
     );
-    const said = await this.on.must(`
-      top=$(virsh domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }')
-      qemu-io -r -U -t none ${reads.join(" ")} "$top" >&2
-      find ${this.place.directory} -name '*.layer-*.qcow2' | wc -l
-      ps -o user:20=,label:80= -p "$(</run/libvirt/qemu/${this.place.domain}.pid)"`);
-    assert.deepEqual(said.split(/\s+/), [`${overlays}`, "libvirt-qemu", `libvirt-${this.uuid}`, "(enforce)"]);
+    return `top=$(virsh domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }')
+      qemu-io -r -U -t none ${reads.join(" ")} "$top" >&2`;
   }
 
   /** Makes a backup, and checks its kind and content. */
