@@ -69,6 +69,8 @@ const LARGEST: Readonly<Record<string, object>> = {
     except: times(100, () => "backup_*"),
   },
   "/tokens/{name}": { scope: SCOPE },
+  "/teams/{name}": { scope: SCOPE },
+  "/users/{name}": { role: "operator", scope: SCOPE },
   "/oidc": {
     issuer: "https://127.0.0.1:8443",
     keys: "https://127.0.0.1:8443/keys",
@@ -132,7 +134,11 @@ Deno.test("objects of the largest size are stored and enforced", async (t) => {
   for (const name of SCOPE.firewalls) await daemon.json("PUT", `/firewalls/${name}`, {});
   for (const [route, body] of Object.entries(LARGEST)) {
     await t.step(route, async () => {
-      const path = route.replace("{name}", "b").replace("{uuid}", host);
+      // Accounts and tokens share one namespace.
+      const path = route.replace("/users/{name}", "/users/ada").replace("{name}", "b").replace(
+        "{uuid}",
+        host,
+      );
       await daemon.json("PUT", path, body);
       const list = route.startsWith("/hosts/") ? "/placement/hosts" : path.replace(/(\/groups)?\/\w+$/, "");
       const source = DOCUMENT.paths[route].get ? path : list;
