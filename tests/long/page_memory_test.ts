@@ -57,12 +57,14 @@ Deno.test("an administrator sets and overrides memory limits in the browser", as
     await ui.press("Migrate to virt2");
     await runsOnVirt2();
     await cluster.agreed();
-    await cli.must("virtx vm kill web --yes");
+    // A start prefers any host that has the memory.
+    await cli.must("virtx vm kill web --yes && virtx host cordon virt1");
     await page.getByRole("button", { name: "Start", exact: true }).first().waitFor();
     await ui.press("More");
     await ui.press("Ignore memory limits and start");
     await ui.press("Start web");
     await runsOnVirt2();
+    await cli.must("virtx host uncordon virt1");
   });
 
   await t.step("the override holds for a start that moves the VM first", async () => {
