@@ -160,7 +160,6 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
         "ha enable",
         "vm guest ssh-key --remove",
         "vm kill",
-        "vm migrate --copy-disks",
         "vm rescan",
       ]);
       await (await control("host set")).click();
