@@ -146,7 +146,9 @@ async function fenceProblem(host: Gfs2Host, { agent, args }: DlmFence): Promise<
     return hasPacemaker ? undefined : "it has no device, so its loss would block all other hosts";
   }
   if (name === "true") return `${agent} stops nothing, so a lost host can corrupt the file system`;
-  if (/^virtxd?$/.test(name)) return "virtx needs /vms to fence, which is blocked until the fence is done";
+  if (/^virtxd?$/.test(name)) {
+    return "this program needs /vms to fence, which is blocked until the fence is done";
+  }
   const path = agent.includes("/") ? agent : `/usr/sbin/${agent}`;
   if (!await isProgram(host, path)) return `there is no program ${path}`;
   if (!PROBED_AGENTS.some((known) => path === `/usr/sbin/${known}`)) return undefined;

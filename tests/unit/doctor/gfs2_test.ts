@@ -86,7 +86,7 @@ Deno.test("doctor names each fault of GFS2's quorum, fence and journals, and onl
     ["dlm.conf", "s3cret", "wrong", /^.*virt1: fence_redfish cannot read its power state: 401$/],
     ["dlm.conf", "node=2", "node=22", /^.*virt2: it has no device.*$/],
     ["dlm.conf", "fence_ipmilan", "/opt/missing", /^.*virt2: there is no program \/opt\/missing$/],
-    ["dlm.conf", "fence_ipmilan", "/usr/bin/virtx", /^.*virt2: virtx needs \/vms.*$/],
+    ["dlm.conf", "fence_ipmilan", "/usr/bin/virtx", /^.*virt2: this program needs \/vms.*$/],
     ["dlm.conf", /.*/s, "fence_all /bin/true", /^.*virt1: \/bin\/true stops nothing.*\n.*virt2.*$/],
     ["dlm.conf", "\n\n", "\n", /^.*virt1: a section .* does not belong.*\n.*virt2.*$/],
   ];
