@@ -125,6 +125,7 @@ Deno.test("objects of the largest size are stored and enforced", async (t) => {
   const daemon = sites.hosts.daemon(1);
   const [{ uuid: host }] = JSON.parse(await a.must("virtx host list -o json"));
   await a.must("virtx token create b --role operator --vms 'b*'");
+  await daemon.json("POST", "/users", { name: "ada", role: "viewer" });
   await daemon.json("POST", "/notify/targets", {
     name: "b",
     url: "smtp://127.0.0.1",
