@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Settings of ZFS that endanger or slow down the disks of VMs. */
+import { ARC_STATS_FILE, arcStat } from "../host/kernel_memory.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { Mount } from "../posix/mounts.ts";
 import { runTool } from "../posix/run_tool.ts";
@@ -81,12 +82,11 @@ export async function zfsFindings(
 
 /** The cache gives memory back, but can be too slow at it for a large guest that starts. */
 function cacheAdvice(kernel: Pick<Libc, "findKernelFile">): readonly Problem[] {
-  const stats = kernel.findKernelFile("/proc/spl/kstat/zfs/arcstats") ?? "";
-  const stat = (name: string): number => Number(new RegExp(`^${name} +\\d+ +(\\d+)$`, "m").exec(stats)?.[1]);
-  const limit = stat("c_max");
-  const memory = stat("memory_all_bytes");
+  const stats = kernel.findKernelFile(ARC_STATS_FILE) ?? "";
+  const limit = arcStat(stats, "c_max");
+  const memory = arcStat(stats, "memory_all_bytes");
   if (!(limit > memory / 2)) return [];
-  const better = Math.ceil(Math.max(memory / 8, 2 * stat("c_min")) / MIB) * MIB;
+  const better = Math.ceil(Math.max(memory / 8, 2 * arcStat(stats, "c_min")) / MIB) * MIB;
   return [{
     what: `The cache of ZFS may take ${Math.round(100 * limit / memory)} % of the memory, and may not give ` +
       "it back fast enough when a large guest starts",

@@ -3,7 +3,7 @@
 import type { Libc } from "../posix/libc.ts";
 import { meminfoFields } from "./proc.ts";
 
-const ARC_STATS_FILE = "/proc/spl/kstat/zfs/arcstats";
+export const ARC_STATS_FILE = "/proc/spl/kstat/zfs/arcstats";
 const KSM_SHARING_FILE = "/sys/kernel/mm/ksm/pages_sharing";
 const MIB = 1024 * 1024;
 
@@ -34,7 +34,10 @@ export function readKernelMemory(
 
 /** ZFS's cache is not part of MemAvailable, but shrinks to c_min under pressure. */
 function reclaimableArcBytes(arcstats: string): number {
-  const size = /^size +\d+ +(\d{1,18})$/m.exec(arcstats)?.[1];
-  const minimum = /^c_min +\d+ +(\d{1,18})$/m.exec(arcstats)?.[1];
-  return size && minimum ? Math.max(0, Number(size) - Number(minimum)) : 0;
+  return Math.max(0, arcStat(arcstats, "size") - arcStat(arcstats, "c_min")) || 0;
+}
+
+/** A counter in the text of {@link ARC_STATS_FILE}, or NaN if it is missing. */
+export function arcStat(arcstats: string, name: string): number {
+  return Number(new RegExp(`^${name} +\\d+ +(\\d{1,18})$`, "m").exec(arcstats)?.[1]);
 }
