@@ -2,6 +2,7 @@
 /** The quorum, fence and journals that GFS2 needs. Nothing here touches a mount, which may be blocked. */
 import { basename } from "node:path/posix";
 import { counted } from "../cli/output/human.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { Mount } from "../posix/mounts.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
@@ -153,13 +154,18 @@ async function fenceProblem(host: Gfs2Host, { agent, args }: DlmFence): Promise<
   if (!await isProgram(host, path)) return `there is no program ${path}`;
   if (!PROBED_AGENTS.some((known) => path === `/usr/sbin/${known}`)) return undefined;
   const input = [...args.filter((word) => !/^(action|node)=/.test(word)), "action=status", ""].join("\n");
-  const probe = new Problems();
-  const end = await probe.unless(
-    "",
-    () => host.run({ path, from: "fence-agents", timeoutMs: AGENT_TIMEOUT_MS, input }, []),
-  );
-  if (end === undefined) return probe.found[0]?.what;
-  return POWER_STATES.includes(end.code) ? undefined : `${name} cannot read its power state: ${end.stderr}`;
+  try {
+    const { code, stderr } = await host.run({
+      path,
+      from: "fence-agents",
+      timeoutMs: AGENT_TIMEOUT_MS,
+      input,
+    }, []);
+    return POWER_STATES.includes(code) ? undefined : `${name} cannot read its power state: ${stderr}`;
+  } catch (error) {
+    if (!(error instanceof VirtxError) || error.isDefect) throw error;
+    return errorMessage(error);
+  }
 }
 
 async function isProgram({ stat }: Gfs2Host, path: string): Promise<boolean> {
