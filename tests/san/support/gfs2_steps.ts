@@ -76,7 +76,7 @@ export const GFS2_STEPS: Readonly<Record<string, (site: Gfs2Site) => Promise<voi
   async "a disk is thin, locked against the other host, and backed up in increments"({ one, two }) {
     await using vm = await StockVm.create(one, "files", "--start");
     await vm.write();
-    const disk = await one.must(`virsh domblklist ${vm.uuid} | awk '$1 == "vda" { print $2 }'`);
+    const disk = await vm.topFile();
     assert.ok(Number(await two.must(`du -m ${disk} | cut -f1`)) < 8);
     assert.match(await two.must(`! qemu-io -c 'write 0 512' ${disk} 2>&1`), /Failed to get "write" lock/);
     await vm.backUp("full");

@@ -55,6 +55,15 @@ export class StockVm {
     assert.deepEqual(said.split(/\s+/), [`${overlays}`, "libvirt-qemu", `libvirt-${this.uuid}`, "(enforce)"]);
   }
 
+  /** The file that its first disk writes to. */
+  topFile(): Promise<string> {
+    return this.on.must(this.#printTopFile);
+  }
+
+  get #printTopFile(): string {
+    return `virsh domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }'`;
+  }
+
   /** Checks only the content, for hosts without AppArmor. */
   async checkContent(): Promise<void> {
     await this.on.must(this.#readBack);
@@ -66,7 +75,7 @@ export class StockVm {
       { length: this.#blocks + 1 },
       (_, at) => `-c 'read -q -P ${at < this.#blocks ? at + 1 : 0} ${at * BLOCK} ${BLOCK}'`,
     );
-    return `top=$(virsh domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }')
+    return `top=$(${this.#printTopFile})
       qemu-io -r -U -t none ${reads.join(" ")} "$top" >&2`;
   }
 

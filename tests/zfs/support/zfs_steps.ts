@@ -24,10 +24,6 @@ async function zfsFindings(host: StockHost): Promise<Record<"problems" | "advice
   };
 }
 
-function topOf(vm: StockVm): Promise<string> {
-  return vm.on.must(`virsh domblklist ${vm.uuid} | awk '$1 == "vda" { print $2 }'`);
-}
-
 export const ZFS_STEPS: Readonly<Record<string, (server: ZfsServer) => Promise<void>>> = {
   async "the manual's steps make datasets for /vms and a pool"({ one }) {
     await installVirtxd(one.host);
@@ -66,8 +62,8 @@ export const ZFS_STEPS: Readonly<Record<string, (server: ZfsServer) => Promise<v
     await vm.backUp("full");
     await vm.write();
     await vm.backUp("incremental");
-    await vm.virtx(`vm move-disk @ ${await topOf(vm)} bulk`);
-    assert.match(await topOf(vm), /^\/vms\/ds\/bulk\//);
+    await vm.virtx(`vm move-disk @ ${await vm.topFile()} bulk`);
+    assert.match(await vm.topFile(), /^\/vms\/ds\/bulk\//);
     await vm.write();
     await vm.checkContent();
   },
