@@ -83,9 +83,9 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const isMember = credentials !== undefined || problems.found.length > 0;
   const isSingle = await isSingleHost();
   const mounts = poolMounts(libc.readKernelFile(MOUNTS_FILE));
-  const gfs2 = await attempt(problems, "GFS2", () => gfs2Findings(gfs2Host(libc), mounts));
-  problems.add(...gfs2?.others ?? []);
-  const hung = gfs2?.blocking.length ? gfs2.blocking : await hungPoolProblems(libc);
+  const gfs2 = await gfs2Findings(gfs2Host(libc), mounts);
+  problems.add(...gfs2.others);
+  const hung = gfs2.blocking.length > 0 ? gfs2.blocking : await hungPoolProblems(libc);
   if (hung.length > 0) {
     problems.add(...hung);
     await checkWithoutStorage(libc, problems, isMember && !isSingle);

@@ -11,6 +11,7 @@ import { unlessMissing } from "../posix/unless_missing.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
 import { type CorosyncNode, corosyncQuorum, corosyncSettings } from "../storage/gfs2/corosync.ts";
 import { DLM_CONFIG, type DlmFence, fencesOf, PACEMAKER_AGENT } from "../storage/gfs2/fence_config.ts";
+import { attempt } from "./attempt.ts";
 
 const DLM_TOOL: Tool = { path: "/usr/sbin/dlm_tool", from: "dlm-controld", timeoutMs: 20_000, answers: true };
 const GFS2_EDIT: Tool = { path: "/usr/sbin/gfs2_edit", from: "gfs2-utils", timeoutMs: 20_000, answers: true };
@@ -49,16 +50,21 @@ export function gfs2Host(kernel: Gfs2Host["kernel"]): Gfs2Host {
   return { kernel, run: runTool, read: readIfAny, stat: (path) => unlessMissing(Deno.stat(path)) };
 }
 
-/** @param mounts those of /vms and its pools */
+/**
+ * A check that fails or hangs is a finding of its own, and the others go on.
+ * @param mounts those of /vms and its pools
+ */
 export async function gfs2Findings(host: Gfs2Host, mounts: readonly Mount[]): Promise<Gfs2Findings> {
   // Without the lock manager, GFS2 has local locks, which is reported as a flaw of the mount.
   const shared = mounts.filter(({ type, options }) => type === "gfs2" && !options.includes("localflocks"));
   if (shared.length === 0) return { blocking: [], others: [] };
   const blocking = new Problems();
-  const corosync = await blocking.unless(
-    "journalctl -u corosync -n 20 shows why. GFS2 blocks on this host until it is rebooted",
-    async () => ({ ...await corosyncSettings(host.run), quorum: await corosyncQuorum(host.run) }),
-  );
+  // An unknown quorum or fence counts as blocking: a process that then touches GFS2 may never end.
+  const corosync = await attempt(blocking, "corosync", () =>
+    blocking.unless(
+      "journalctl -u corosync -n 20 shows why. GFS2 blocks on this host until it is rebooted",
+      async () => ({ ...await corosyncSettings(host.run), quorum: await corosyncQuorum(host.run) }),
+    ));
   if (corosync === undefined) return { blocking: blocking.found, others: [] };
   const { nodes, quorum, isAuthenticated } = corosync;
   if (!quorum.isQuorate) {
@@ -67,9 +73,15 @@ export async function gfs2Findings(host: Gfs2Host, mounts: readonly Mount[]): Pr
       todo: "start the missing hosts, or repair their network; corosync-quorumtool -s lists the members",
     });
   }
-  blocking.add(...await pendingFences(host, nodes));
+  blocking.add(...await attempt(blocking, "GFS2's pending fences", () => pendingFences(host, nodes)) ?? []);
   const others = new Problems();
-  others.add(...withdrawals(host.kernel));
+  const check = async (
+    what: string,
+    find: () => readonly Problem[] | Promise<readonly Problem[]>,
+  ): Promise<void> => {
+    others.add(...await attempt(others, what, find) ?? []);
+  };
+  await check("GFS2's state", () => withdrawals(host.kernel));
   if (nodes.length > 1 && quorum.expected <= quorum.needed) {
     others.add({
       what: `corosync needs all ${quorum.expected} votes, so the loss of one host blocks GFS2 on the others`,
@@ -82,8 +94,12 @@ export async function gfs2Findings(host: Gfs2Host, mounts: readonly Mount[]): Pr
       todo: `set crypto_cipher and crypto_hash in /etc/corosync/corosync.conf, ${MANUAL}`,
     });
   }
-  others.add(...await optionProblems(host), ...await fenceProblems(host, nodes), ...await unreadConfig(host));
-  for (const mount of shared) others.add(...await journalProblems(host, mount, nodes.length));
+  await check("dlm's options", () => optionProblems(host));
+  await check("GFS2's fence devices", () => fenceProblems(host, nodes));
+  await check(DLM_CONFIG, () => unreadConfig(host));
+  for (const mount of shared) {
+    await check(`the journals of ${mount.path}`, () => journalProblems(host, mount, nodes.length));
+  }
   return { blocking: blocking.found, others: others.found };
 }
 

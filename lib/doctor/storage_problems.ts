@@ -5,7 +5,6 @@ import { floorSize } from "../model/sizes.ts";
 import type { Libc } from "../posix/libc.ts";
 import {
   isForSeveralHosts,
-  isNfs,
   type Mount,
   MOUNT_STATS_FILE,
   mountOf,
@@ -14,7 +13,7 @@ import {
   nfsLeaseSeconds,
 } from "../posix/mounts.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
-import { mountFlaws } from "../storage/mount_flaws.ts";
+import { mountFlaws, mountRemedy } from "../storage/mount_flaws.ts";
 import { leaseWarnings } from "../storage/nfs_client.ts";
 import { attempt } from "./attempt.ts";
 
@@ -68,7 +67,7 @@ export function mountProblems(mounts: string, isShared: boolean): readonly Probl
   const [own, ...pools] = poolMounts(mounts);
   if (own === undefined) return [];
   const problems: Problem[] = [own, ...pools].flatMap((mount) =>
-    mountFlaws(mount).map((what) => ({ what, todo: mountAgain(mount) }))
+    mountFlaws(mount).map((what) => ({ what, todo: mountRemedy(mount) }))
   );
   const { type, path, root } = own;
   if (isShared && root === "/" && path.startsWith(SHARED_ROOT) && !isForSeveralHosts(own)) {
@@ -109,12 +108,4 @@ function toProblem({ message }: { readonly message: string }): Problem {
 export function poolMounts(mounts: string): readonly Mount[] {
   const own = mountOf(`${SHARED_ROOT}/ds`, mounts);
   return own === undefined ? [] : [own, ...mountsIn(mounts).filter(({ path }) => isBelow(path, IMAGES_ROOT))];
-}
-
-/** What to type against a harmful option. */
-function mountAgain(mount: Mount): string {
-  const { path, source } = mount;
-  if (mount.type === "ocfs2") return 'move its files to GFS2, see "A cluster with only a SAN" in the manual';
-  const line = isNfs(mount) ? `write "${source} ${path} nfs vers=4.2,hard 0 0"` : "remove the option";
-  return `${line} in /etc/fstab, move or stop the VMs of this host, and run umount ${path} && mount ${path}`;
 }

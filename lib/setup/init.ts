@@ -34,7 +34,7 @@ import { IMAGES_ROOT, STATE_DIRECTORY } from "../model/paths.ts";
 import { keepHostUuid } from "./libvirt_setup.ts";
 import { Libc } from "../posix/libc.ts";
 import { mountOf, MOUNTS_FILE } from "../posix/mounts.ts";
-import { clusterLockProblem } from "../storage/mount_flaws.ts";
+import { clusterLockProblem, mountRemedy } from "../storage/mount_flaws.ts";
 import { Problems } from "./problems.ts";
 import { isSingleHost } from "./service_unit.ts";
 
@@ -60,7 +60,7 @@ function requireClusterWideLocks(): void {
   const mount = mountOf(IMAGES_ROOT, libc.readKernelFile(MOUNTS_FILE));
   const what = mount && clusterLockProblem(mount);
   const problems = new Problems();
-  if (what) problems.add({ what, todo: 'use GFS2 as in "A cluster with only a SAN" in the manual' });
+  if (what) problems.add({ what, todo: mountRemedy(mount) });
   problems.throwIfAny();
 }
 

@@ -29,14 +29,35 @@ export function mountFlaws(mount: Mount): readonly string[] {
 }
 
 /** Why the locks of a file system on a shared LUN stay on one host. Undefined if they do not. */
-export function clusterLockProblem({ type, path, options }: Mount): string | undefined {
-  // OCFS2 that was formatted for one host cannot be shared at all.
-  const isLocalOcfs2 = options.includes("heartbeat=none") && !options.some(isClusterStack);
-  if (type !== "gfs2" && (type !== "ocfs2" || isLocalOcfs2)) return undefined;
-  if (options.includes("localflocks")) return `${path} is mounted with the option localflocks: ${UNLOCKED}`;
-  const hasDlm = options.some((option) => isClusterStack(option) && option !== "cluster_stack=o2cb");
-  if (type === "gfs2" || hasDlm) return undefined;
-  return `${path} is OCFS2 with the stack o2cb, whose locks stay on one host: ${UNLOCKED}`;
+export function clusterLockProblem(mount: Mount): string | undefined {
+  const { type, path, options } = mount;
+  if (usesO2cb(mount)) {
+    return `${path} is OCFS2 with the stack o2cb, whose locks stay on one host: ${UNLOCKED}`;
+  }
+  const isShared = type === "gfs2" || (type === "ocfs2" && options.some(isClusterStack));
+  if (!isShared || !options.includes("localflocks")) return undefined;
+  return `${path} is mounted with the option localflocks: ${UNLOCKED}`;
+}
+
+/** Whether a mount is OCFS2 with its own cluster stack, whose locks no mount option can repair. */
+function usesO2cb({ type, options }: Mount): boolean {
+  if (type !== "ocfs2") return false;
+  const stack = options.find(isClusterStack);
+  // Without a stack and a heartbeat, it was formatted for one host and cannot be shared at all.
+  return stack === undefined ? !options.includes("heartbeat=none") : stack === "cluster_stack=o2cb";
+}
+
+/** What to do about the {@link mountFlaws} of a mount. */
+export function mountRemedy(mount: Mount): string {
+  const { path, source } = mount;
+  if (usesO2cb(mount)) return 'move its files to GFS2, see "A cluster with only a SAN" in the manual';
+  const line = isNfs(mount) ? `write "${source} ${path} nfs vers=4.2,hard 0 0"` : "remove the option";
+  const remount =
+    `${line} in /etc/fstab, move or stop the VMs of this host, and run umount ${path} && mount ${path}`;
+  // The kernel adds localflocks by itself to a GFS2 without a lock manager.
+  return mount.type === "gfs2"
+    ? `${remount}. If it was formatted with lock_nolock, change that to lock_dlm with tunegfs2`
+    : remount;
 }
 
 function isClusterStack(option: string): boolean {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import fc from "fast-check";
 import { gfs2Findings } from "../../../lib/doctor/gfs2_problems.ts";
 import { mountProblems } from "../../../lib/doctor/storage_problems.ts";
+import { VirtxError } from "../../../lib/model/error.ts";
 import { mountsIn } from "../../../lib/posix/mounts.ts";
 import type { runTool } from "../../../lib/posix/run_tool.ts";
 import { corosyncSettings } from "../../../lib/storage/gfs2/corosync.ts";
@@ -34,10 +35,13 @@ device b fence_ipmilan ip=b
 connect b node=2`,
 };
 
+const HANGS = "hangs";
+
 function tools(outputs = HEALTHY, inputs: string[] = []): typeof runTool {
   return ({ path, input }, args) => {
     if (input) inputs.push(input);
     const stdout = outputs[[path.split("/").at(-1), ...args].join(" ")] ?? "";
+    if (stdout === HANGS) return Promise.reject(new VirtxError("timeout", `${path} timed out`));
     const code = input?.includes("password=wrong") ? 1 : 0;
     return Promise.resolve({ code, signal: null, stdout, stderr: code ? "401" : "" });
   };
@@ -93,6 +97,32 @@ Deno.test("doctor names each fault of GFS2's quorum, fence and journals, and onl
   for (const [name, from, to, expected] of cases) {
     assert.match(await findings({ [name]: [from, to] }), expected);
   }
+});
+
+Deno.test("doctor keeps its other findings on GFS2 when a tool hangs", async () => {
+  for (const tool of ["dlm_tool status", "dlm_tool dump_config", "gfs2_edit -p jindex /dev/vdb"]) {
+    const found = await findings({
+      [tool]: [/.*/s, HANGS],
+      "corosync-quorumtool -s": ["Yes", "No"],
+      "dlm.conf": ["s3cret", "wrong"],
+    });
+    assert.match(found, /^blocking: corosync has no quorum/);
+    assert.match(found, /Cannot check .* timed out/);
+    assert.match(found, /cannot read its power state/);
+  }
+});
+
+Deno.test("doctor stays off GFS2 while its quorum or a pending fence is unknown", async () => {
+  for (const tool of ["corosync-cmapctl", "corosync-quorumtool -s", "dlm_tool status"]) {
+    assert.match(await findings({ [tool]: [/.*/s, HANGS] }), /^blocking: .* timed out$/);
+  }
+});
+
+Deno.test("OCFS2 must be replaced only if no mount option can repair its locks", () => {
+  const remedy = (options: string) => mountProblems(mounted("ocfs2", options), true)[0]?.todo ?? "";
+  assert.match(remedy("rw,heartbeat=none,cluster_stack=pcmk,localflocks"), /^remove the option/);
+  assert.match(remedy("rw,heartbeat=local,localflocks"), /^move its files to GFS2/);
+  assert.equal(remedy("rw,heartbeat=none,localflocks"), "");
 });
 
 Deno.test("the lease timeout must outlast GFS2's detection, delay and recovery", async () => {
