@@ -21,6 +21,7 @@ import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.
 import { inBackground } from "../std/background.ts";
 import { StorageMount } from "../storage/mount.ts";
 import { encryptionOf } from "../storage/pool_encryption.ts";
+import { configuredGfs2StallS } from "../storage/gfs2/stall.ts";
 import { PoolWatch } from "../storage/pool_watch.ts";
 import { Storage } from "../storage/host/storage.ts";
 import { type RememberedStorage, StorageMemory } from "../storage/storage_memory.ts";
@@ -164,6 +165,7 @@ export async function openStorage(
       encryptionOf: (mounted) => encryptionOf(libc, mounted),
       fault: () => mount.fault,
       leaseTimeoutS: () => leases.member?.timing.ioTimeoutS,
+      gfs2StallS: configuredGfs2StallS,
       clock,
       health,
       log,

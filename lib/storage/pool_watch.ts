@@ -44,6 +44,8 @@ const SLOW_MS = 1_000;
 const SLOW_TIMES = 8;
 /** A volume can move to other devices while it is mounted. */
 const ENCRYPTION_MS = 600_000;
+/** corosync can reload its timeouts, and they grow with each node. */
+const GFS2_STALL_MS = 600_000;
 const MIB = 1 << 20;
 
 /** Dependencies of {@link PoolWatch}. */
@@ -57,6 +59,8 @@ export interface PoolWatchOptions {
   readonly fault: () => PoolFault | undefined;
   /** sanlock's io_timeout, if this host uses leases. */
   readonly leaseTimeoutS?: () => number | undefined;
+  /** How long GFS2 stalls with this host's settings. Undefined if they cannot be read. */
+  readonly gfs2StallS?: () => Promise<number | undefined>;
   readonly clock: Clock;
   readonly health: Health;
   readonly log: Logger;
@@ -103,6 +107,8 @@ export class PoolWatch implements Disposable {
   readonly #looking: Disposable;
   readonly #mountsIn = mountsParser();
   #hasReadRecords = false;
+  /** With the time at which it was read (performance.now). */
+  #gfs2Stall: { readonly seconds: number; readonly at: number } | undefined;
 
   /** Begins at once. */
   constructor(options: PoolWatchOptions) {
@@ -201,7 +207,8 @@ export class PoolWatch implements Disposable {
   }
 
   #flawsOf(path: string, mount: Mount): readonly string[] {
-    const timing = path === SHARED_ROOT && leaseTimingFlaw(mount, this.#o.leaseTimeoutS?.());
+    const timing = path === SHARED_ROOT &&
+      leaseTimingFlaw(mount, this.#o.leaseTimeoutS?.(), this.#gfs2Stall?.seconds);
     return [...mountFlaws(mount), ...timing ? [timing] : []];
   }
 
@@ -224,6 +231,7 @@ export class PoolWatch implements Disposable {
       reloads: new SingleFlight(async () => {
         await this.#findEncryption(pool);
         await this.#readFailures(path, pool);
+        if (path === SHARED_ROOT && pool.mount?.type === "gfs2") await this.#readGfs2Stall();
       }),
     });
     this.#pools.set(path, pool);
@@ -236,6 +244,14 @@ export class PoolWatch implements Disposable {
     if (!mount || !pool.isMounted || !encryptionOf) return;
     if (known?.mount === mount.id && at - known.at < ENCRYPTION_MS) return;
     pool.encryption = { kind: await encryptionOf(mount), mount: mount.id, at };
+  }
+
+  async #readGfs2Stall(): Promise<void> {
+    const at = performance.now();
+    if (this.#o.leaseTimeoutS?.() === undefined) return;
+    if (this.#gfs2Stall && at - this.#gfs2Stall.at < GFS2_STALL_MS) return;
+    const seconds = await this.#o.gfs2StallS?.();
+    if (seconds !== undefined) this.#gfs2Stall = { seconds, at };
   }
 
   async #readFailures(path: string, pool: Pool): Promise<void> {

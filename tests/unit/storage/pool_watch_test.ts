@@ -25,6 +25,7 @@ const STATS =
 class Host implements Disposable {
   mounts = ROOT + VMS + FAST;
   fault: PoolFault | undefined;
+  gfs2StallS: number | undefined;
   /** What Pools.intruderAt says of each mount point below /vms/ds. */
   intruder: string | undefined;
   /** What statvfs(3) says, by path. */
@@ -62,6 +63,8 @@ class Host implements Disposable {
         failures: () => Promise.resolve([]),
       }),
       fault: () => this.fault,
+      leaseTimeoutS: () => 10,
+      gfs2StallS: () => Promise.resolve(this.gfs2StallS),
       clock: () => 7,
       health: this.health,
       log: recordingLogger(this.lines),
@@ -220,4 +223,17 @@ Deno.test("a pool has the same id on every host, whatever its path", () => {
     );
   assert.ok(ids.every(isUuid));
   assert.equal(new Set(ids).size, ids.length);
+});
+
+Deno.test("the lease timing on GFS2 is judged by the host's own settings, once corosync answers", async () => {
+  using host = await Host.start();
+  host.mounts = `${ROOT}36 21 254:16 / /vms rw - gfs2 /dev/vdb rw\n`;
+  const flaws = async () => {
+    await host.watch.look();
+    await host.watch.reloadFailures("/vms");
+    return host.watch.list()[0]?.flaws.join();
+  };
+  assert.equal(await flaws(), "");
+  host.gfs2StallS = 71;
+  assert.match(await flaws() ?? "", /stalls for up to 71 s .* at least 12$/);
 });
