@@ -173,6 +173,15 @@ export function isComplete(backup: Backup): boolean {
   return backup.flaw === "" && omittedDisks(backup).length === 0;
 }
 
+export const BACKUP_STATES = ["complete", "partial", "suspect"] as const;
+export type BackupState = typeof BACKUP_STATES[number];
+
+/** Whether an undamaged backup can stand for its VM. A partial one lacks disks, and a suspect one may lack writes. */
+export function backupState(backup: Backup): BackupState {
+  if (backup.doubt) return "suspect";
+  return omittedDisks(backup).length > 0 ? "partial" : "complete";
+}
+
 /** What a partial backup lacks, and which one has it all. Undefined for a complete one. */
 export function partialText(backup: Backup, backups: readonly Backup[]): string | undefined {
   const lacking = omittedDisks(backup);

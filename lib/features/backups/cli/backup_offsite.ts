@@ -6,6 +6,7 @@ import { requestFor } from "../../../client/routes.ts";
 import type { OffsiteBackup } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
+import { isDeficient } from "../model/offsite_state.ts";
 import { countByWriter, isWrittenBy, latestOffsite, writerText } from "../model/offsite_writers.ts";
 import { asOfIn } from "./backup_flags.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
@@ -35,6 +36,7 @@ export async function list(context: Context, input: Input): Promise<ExitCode> {
       { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 2 },
       { heading: "JOB", text: ({ job }) => job || "-", spare: 1 },
       { heading: "WRITER", text: writerText },
+      { heading: "STATE", text: ({ state }) => state ?? "-", terminalOnly: true },
       { heading: "SIZE", text: ({ size }) => amount(size), right: true },
       { heading: "SNAPSHOT", text: ({ snapshot }) => snapshot.slice(0, 8), spare: 3 },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
@@ -75,6 +77,11 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
     if (later.length > 0) {
       const others = `later backups of ${name} are not this cluster's (${countByWriter(later)})`;
       context.err.line(sanitize(`Warning: ${others}; --writer chooses those.`));
+    }
+    if (isDeficient(latest)) {
+      const better = group.findLast((one) => !isDeficient(one) && one.cluster === cluster);
+      const hint = better ? `; --backup ${better.name} chooses the latest one that is not` : "";
+      context.err.line(sanitize(`Warning: backup ${latest.name} of ${name} is ${latest.state}${hint}.`));
     }
     // Older hosts refuse the snapshot, and name no cluster.
     return { uuid, name, backup: latest.name, snapshot: cluster ? snapshot : undefined };

@@ -2,7 +2,7 @@
 import { invalidRequest } from "../../../http/body.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
-import { BACKUP_NAME } from "../../../model/storage/backup.ts";
+import { BACKUP_NAME, BACKUP_STATES } from "../../../model/storage/backup.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { fieldIssue } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
@@ -66,6 +66,10 @@ const BackupsSchema = z.object({
       cluster: text("The ID of the cluster that wrote it; empty if an older version did").optional(),
       host: text("The name of the host that wrote it, or empty").optional(),
       own: flag("Whether this cluster wrote or adopted it. It deletes no others").optional(),
+      state: z.enum(BACKUP_STATES).optional().openapi({
+        description:
+          "At its upload: partial lacks disks, and suspect may lack writes. Missing if an older version wrote it",
+      }),
     }).openapi("OffsiteBackup"),
   ),
   asof: timestamp("As in the request. Older hosts ignore it there, and leave it out here").optional(),

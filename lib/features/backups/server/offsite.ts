@@ -3,7 +3,7 @@ import { basename } from "node:path/posix";
 import * as z from "zod";
 import type { Health } from "../../../diagnostics/health.ts";
 import type { BackupTransfer, OffsiteBackup } from "../../../model/api.gen.ts";
-import { type Backup, BACKUP_NAME } from "../../../model/storage/backup.ts";
+import { type Backup, BACKUP_NAME, backupState } from "../../../model/storage/backup.ts";
 import { isAhead } from "../../../model/storage/backup_order.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { orFailure, VirtxError } from "../../../model/error.ts";
@@ -319,6 +319,7 @@ export class Offsite {
       job,
       taken,
       size: sizeOf(links.map((one) => one.manifest)),
+      state: backupState(backup),
       ...origin,
     });
     const files = [

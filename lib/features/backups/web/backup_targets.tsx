@@ -153,6 +153,7 @@ function OffsiteBackups({ name: target, appendonly, url }: BackupTarget): JSX.El
           ["Size", ({ size }) =>
             amount(size)],
           ["Job", ({ job }) => job],
+          ["State", ({ state }) => state ?? ""],
           ["Writer", writerText],
         ]}
         rowActions={(backup) => [

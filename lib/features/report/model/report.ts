@@ -61,6 +61,8 @@ interface Place {
   readonly isImmutable: boolean | string;
   /** Why it may have more than `copies` and `drills` say. */
   readonly gap?: string | undefined;
+  /** The same for single VMs, by their UUIDs. */
+  readonly vmGaps?: ReadonlyMap<string, string>;
   /** Whether it records drills. */
   readonly hasDrills?: boolean;
 }
@@ -70,10 +72,11 @@ export function buildReport(facts: Facts): Report {
   const vms = facts.vms.map(({ uuid, name }): VmReport => {
     const copiesIn = (some: readonly Place[]): Copy[] =>
       some.flatMap(({ copies }) => copies?.get(uuid) ?? []);
-    const gapsIn = (some: readonly Place[]): string[] => some.flatMap(({ gap }) => gap ?? []);
+    const gapsIn = (some: readonly Place[]): string[] =>
+      some.flatMap(({ gap, vmGaps }) => gap ?? vmGaps?.get(uuid) ?? []);
     const safe = places.filter(({ isImmutable }) => isImmutable === true);
-    const undecided = places.flatMap(({ isImmutable, copies, gap }) =>
-      typeof isImmutable === "string" && (gap || copies?.has(uuid)) ? isImmutable : []
+    const undecided = places.flatMap(({ isImmutable, copies, gap, vmGaps }) =>
+      typeof isImmutable === "string" && (gap || vmGaps?.has(uuid) || copies?.has(uuid)) ? isImmutable : []
     );
     const drills = places.flatMap(({ drills }) => drills?.get(uuid) ?? []);
     return {
@@ -119,7 +122,14 @@ function targetPlaces({ targets, now }: Facts): readonly Place[] {
     if ("unknown" in backups) return { isImmutable, gap: `target ${target.name}: ${backups.unknown}` };
     const copyOf = ({ vm, taken }: OffsiteBackup) =>
       [vm, { kind: "off-site", place: target.name, taken }] as const;
-    return { isImmutable, copies: latestByVm(backups.value.map(copyOf), ({ taken }) => taken) };
+    // Older versions record no state. Their jobs could not leave out a disk, but a manual backup could.
+    const complete = backups.value.filter(({ state, job }) => state ? state === "complete" : job !== "");
+    const copies = latestByVm(complete.map(copyOf), ({ taken }) => taken);
+    const unrecorded = backups.value.filter(({ vm, state, taken }) =>
+      !state && taken > (copies.get(vm)?.taken ?? 0)
+    );
+    const gap = `target ${target.name} has manual backups of an older version, which may lack disks`;
+    return { isImmutable, copies, vmGaps: new Map(unrecorded.map(({ vm }) => [vm, gap])) };
   });
 }
 

@@ -45,10 +45,10 @@ async function cluster(url: string) {
       (await offsite.list(target)).map(({ name, own }) => `${name.slice(6, 8)} ${own ? "own" : "other"}`)
         .join(", "),
     /** Makes a backup after so many hours, and uploads it. */
-    async upload(hours: number): Promise<string> {
+    async upload(hours: number, vmdef = SMALL_VMDEF): Promise<string> {
       now += Math.round(hours * 3_600_000);
       const place = await store.plan(vm, pool, now);
-      const disk = { path: "/vms/ds/web.raw", bytes: 1 << 20, why: "" };
+      const disk = { path: SMALL_VMDEF.osdisk.path, bytes: 1 << 20, why: "" };
       await store.createImage(place, 0, disk.bytes);
       await store.finish(place, {
         ...{
@@ -58,7 +58,7 @@ async function cluster(url: string) {
           consistency: "off",
           scheduled: false,
         },
-        ...{ vmdef: SMALL_VMDEF, disks: [disk] },
+        ...{ vmdef, disks: [disk] },
       });
       await offsite.upload({ target, vm, name: place.name });
       return place.name;
@@ -66,7 +66,11 @@ async function cluster(url: string) {
     /** Leaves the snapshots as older versions write them. */
     async untag(): Promise<void> {
       const { id, host } = await services.identity();
-      await (await targets.open(target)).restic.run(["tag", "--remove", `cluster=${id},host=${host}`]);
+      await (await targets.open(target)).restic.run([
+        "tag",
+        "--remove",
+        `cluster=${id},host=${host},state=complete`,
+      ]);
     },
     [Symbol.asyncDispose]: () => shared[Symbol.asyncDispose](),
   };
@@ -145,4 +149,20 @@ Deno.test("a backup from a clock in the future does not displace later ones in a
   await a.targets.forget(target, vm, "20260102-120000");
   await a.upload(24);
   assert.deepEqual([await a.prune(), await a.listed()], [1, "03 own"]);
+});
+
+Deno.test("a partial backup never takes the place of a complete one in a target", async () => {
+  await using dir = await TempDir.create();
+  await using site = await cluster(dir.at("repo"));
+  const withExcludedDisk = { ...SMALL_VMDEF, disks: [{ ...SMALL_VMDEF.osdisk, path: "/vms/ds/data.qcow2" }] };
+  const pruned = async () => {
+    await site.prune();
+    return (await site.offsite.list(target)).map(({ name, state }) => `${name.slice(6, 8)} ${state}`);
+  };
+  await site.upload(24);
+  await site.upload(24, withExcludedDisk);
+  await site.upload(24, withExcludedDisk);
+  assert.deepEqual(await pruned(), ["02 complete", "04 partial"]);
+  await site.upload(24);
+  assert.deepEqual(await pruned(), ["05 complete"]);
 });

@@ -15,10 +15,10 @@ function backup(taken: number, more = {}) {
   return { vm, pool: "/vms", taken, flaw: "", vmdef: SMALL_VMDEF, disks: [SMALL_VMDEF.osdisk], ...more };
 }
 
-function target(more: object) {
+function target(more: object, backups: object[] = [{ taken: 20, state: "complete" }]) {
   return {
     "GET /backup-targets": { items: [{ name: "far", ...more }] },
-    "GET /backup-targets/{name}/backups": { items: [{ vm, taken: 20 }] },
+    "GET /backup-targets/{name}/backups": { items: backups.map((one) => ({ vm, job: "", ...one })) },
   };
 }
 
@@ -146,4 +146,13 @@ Deno.test("the report lists the users of a remote as a login, unless a second fa
       .filter(({ kind }) => kind === "remote").map(({ name, role }) => `${name} ${role}`);
   assert.deepEqual(await loginsWith(false), ["b operator"]);
   assert.deepEqual(await loginsWith(true), []);
+});
+
+Deno.test("an off-site backup counts only if it is known to have all disks", async () => {
+  const locked = (...backups: object[]) => copiesOf(target({ lockdays: 30, lockeduntil: NOW + 1 }, backups));
+  const deficient = [{ taken: 21, state: "partial" }, { taken: 22, state: "suspect", job: "night" }];
+  assert.equal(await locked(...deficient), "none, none");
+  assert.equal(await locked({ taken: 20, state: "complete" }, ...deficient), "off-site 20, off-site 20");
+  assert.equal(await locked({ taken: 20, job: "night" }), "off-site 20, off-site 20");
+  assert.equal(await locked({ taken: 20 }), "unknown, unknown");
 });

@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { BACKUP_NAME } from "../../../../model/storage/backup.ts";
+import { BACKUP_NAME, BACKUP_STATES } from "../../../../model/storage/backup.ts";
 import { inOrder } from "../../../../model/storage/backup_order.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { type Keep, retained } from "../../../../model/storage/retention.ts";
 import { isUuid } from "../../../../model/uuid.ts";
 import { type MessageLike, msg } from "../../../../model/message.ts";
 import { parseIfJson } from "../../../../std/json.ts";
+import { isDeficient } from "../../model/offsite_state.ts";
 import { type Restic, ResticError, unreadable } from "./restic.ts";
 
 const TAG = "virtxd";
@@ -30,6 +31,8 @@ const LabelSchema = z.object({
   host: z.string().default(""),
   /** The `taken` of earlier backups with later names, joined by dots. */
   follows: z.string().default(""),
+  /** As at its upload. Older versions leave it out, and a later version's value must not hide the backup. */
+  state: z.enum(BACKUP_STATES).optional().catch(undefined),
 });
 type Label = z.infer<typeof LabelSchema>;
 
@@ -50,7 +53,7 @@ export interface Snapshots {
 export function tagsOf(
   label: Label | { readonly vm: string; readonly cluster: string; readonly incomplete: string },
 ): readonly string[] {
-  const pairs = Object.entries(label).filter(([, value]) => value !== "").map((
+  const pairs = Object.entries(label).filter(([, value]) => value !== "" && value !== undefined).map((
     [key, value],
   ) => [key, `${value}`]);
   // With these, restic's own "latest" and "forget --group-by host" do what one expects.
@@ -116,18 +119,19 @@ function refusedDeletion(why: MessageLike): VirtxError {
   return new VirtxError("storage", msg`the server refuses the deletion: ${why}; ${todo}`);
 }
 
-/** The IDs that a policy drops. It counts for each VM and job, and a backup that was uploaded twice once. */
+/**
+ * The IDs that a policy drops. It counts for each VM and job, and a backup that was uploaded twice once.
+ * Partial and suspect backups expire too, but never take the place of a complete one.
+ */
 export function expiredSnapshots(
   backups: readonly BackupSnapshot[],
   keep: Keep,
   timezone: string,
 ): readonly string[] {
   return [...Map.groupBy(backups, ({ vm, job }) => `${vm} ${job}`).values()].flatMap((group) => {
-    const kept = retained(
-      [...new Map(group.map((one) => [`${one.name} ${one.taken}`, one])).values()],
-      keep,
-      timezone,
-    );
+    const distinct = [...new Map(group.map((one) => [`${one.name} ${one.taken}`, one])).values()];
+    const complete = distinct.filter((one) => !isDeficient(one));
+    const kept = new Set([...retained(distinct, keep, timezone), ...retained(complete, keep, timezone)]);
     return group.filter((one) => !kept.has(one)).map(({ snapshot }) => snapshot);
   });
 }

@@ -3,8 +3,8 @@
 import {
   anomalyText,
   type Backup,
+  backupState,
   isComplete,
-  omittedDisks,
   STATE_FILES,
   unretainedBackups,
 } from "../../../../model/storage/backup.ts";
@@ -96,8 +96,7 @@ export class Holding {
     const { keep, timezone } = this.source;
     if (this.alert !== "") return [];
     // Each kind is counted by itself, so that neither partial nor doubtful backups displace good ones.
-    const kindOf = (shown: Backup): string =>
-      shown.doubt || omittedDisks(shown).length > 0 ? "lesser" : "good";
+    const kindOf = (shown: Backup): string => backupState(shown) === "complete" ? "good" : "lesser";
     const counted = this.backups.map(({ stored, shown, pulled }) => (
       { ...shown, stored, scheduled: true, job: kindOf(shown), taken: pulled.counted }
     ));
