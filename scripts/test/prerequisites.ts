@@ -1,4 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { installerIso } from "../../tests/long/support/installer_iso.ts";
+import { seaweedProgram } from "../../tests/long/support/s3_server.ts";
+import { versionBefore } from "../../tests/long/support/version_before.ts";
+import { buildVcsim, hasGo } from "../../tests/support/imports/vcsim.ts";
 import { CEPH_PACKAGES } from "../lab/ceph.ts";
 import { BROWSER_PACKAGES, ensureDemoPackages, FRESH_ROOT_PACKAGES } from "../packages.ts";
 import { BEYOND_DEMO } from "../packages/names.ts";
@@ -9,6 +13,15 @@ import { guestfsEnvironment } from "./guestfs.ts";
 import { keycloakArchive } from "./keycloak.ts";
 import { canGetTofu, tofuProgram } from "./opentofu.ts";
 import { secureBootTools } from "./secure_boot_tools.ts";
+
+/** Browser tests have no network. So what these modules would download is put into their caches first. */
+const BROWSER_DOWNLOADS: Readonly<Record<string, () => Promise<unknown>>> = {
+  "scripts/test/guestfs.ts": guestfsEnvironment,
+  "tests/long/features/host_facts/page_test.ts": () => versionBefore("425db95c"),
+  "tests/long/support/installer_iso.ts": installerIso,
+  "tests/long/support/s3_server.ts": seaweedProgram,
+  "tests/support/imports/vcsim.ts": async () => await hasGo() && await buildVcsim("/dev/null"),
+};
 
 /** The Debian packages that these test files need, beyond those of the demo. */
 export function packagesFor(files: readonly string[], dependencies: Dependencies): readonly string[] {
@@ -23,7 +36,8 @@ export function packagesFor(files: readonly string[], dependencies: Dependencies
     ...has(/^tests\/(lab\/(.*\/)?page_|long\/)/) ? BROWSER_PACKAGES : [],
     ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
     // A browser test uses these nodes, and has no network to install their server.
-    ...loaded.has("tests/long/features/imports/proxmox_nodes.ts") ? ["openssh-server"] : [],
+    ...loaded.has("tests/long/features/imports/proxmox_nodes.ts") ? ["openssh-server", "zstd"] : [],
+    ...has(/\/page_protection_test/) ? ["rclone"] : [],
   ];
 }
 
@@ -35,9 +49,12 @@ export async function installFor(
 ): Promise<void> {
   await ensureDemoPackages(progress, packagesFor(files, dependencies));
   if (files.includes("tests/long/page_sso_test.ts")) await keycloakArchive(progress);
-  // Browser tests have no network.
   const browserTests = files.filter((file) => /\/page_[^/]*$/.test(file));
-  if (dependencies.loadedBy(browserTests).has("scripts/test/guestfs.ts")) await guestfsEnvironment();
+  const loaded = dependencies.loadedBy(browserTests);
+  for (const [module, download] of Object.entries(BROWSER_DOWNLOADS)) {
+    // If one fails, only the files that need it are to fail.
+    if (loaded.has(module)) await download().catch((error) => print(`${error.message}\n`));
+  }
   if (files.includes("tests/long/page_windows_test.ts")) await secureBootTools();
   // Lab tests have no network either. If the installation fails, only that file is to fail, with the remedy.
   if (files.includes("tests/lab/features/opentofu/tofu_test.ts") && await canGetTofu()) {

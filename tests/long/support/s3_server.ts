@@ -18,6 +18,10 @@ export interface StoredVersion {
   readonly isLatest: boolean;
 }
 
+export function seaweedProgram(): Promise<string> {
+  return condaProgram("seaweedfs", "4.18", "weed");
+}
+
 export class S3Server implements AsyncDisposable {
   readonly #client = new AwsClient({
     accessKeyId: S3_LOGIN.user,
@@ -30,7 +34,7 @@ export class S3Server implements AsyncDisposable {
 
   /** @param hostname where it serves S3, such as the address of a lab's bridge */
   static async start(hostname: string = HOST): Promise<S3Server> {
-    const weed = await condaProgram("seaweedfs", "4.18", "weed");
+    const weed = await seaweedProgram();
     await using held = new AsyncDisposableStack();
     const dir = held.use(await TempDir.create());
     const credentials = [{ accessKey: S3_LOGIN.user, secretKey: S3_LOGIN.key }];
