@@ -133,9 +133,11 @@ export async function sharesCluster(t: Deno.TestContext, release: string, commit
               `-H 'content-type: application/json' -d '${JSON.stringify(body)}'`,
           ),
         );
+      // Later releases add the tag of the scope by themselves.
+      const custom = release === "0.2.0" ? [{ name: "team", value: "green" }] : [];
       const createAsMember = (name: string): Promise<number> =>
         ask("/vms", {
-          vmdef: { ...SMALL_VMDEF, name, osdisk: diskAt(`/vms/ds/${name}.qcow2`, { size: 1 }) },
+          vmdef: { ...SMALL_VMDEF, name, custom, osdisk: diskAt(`/vms/ds/${name}.qcow2`, { size: 1 }) },
         });
       assert.equal(await ask(`/vms/${web.vm}/snapshots`, { name: "foreign" }), 403);
       assert.deepEqual([await createAsMember("green1"), await createAsMember("green2")], [201, 403]);
