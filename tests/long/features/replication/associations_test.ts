@@ -107,7 +107,9 @@ Deno.test("a VM with HA, jobs and a forward is deleted, restored, cloned and swi
 
   await step("back home it has everything again", async () => {
     await sites.until(2, "db", ({ synced }) => synced > 0);
-    assert.doesNotMatch(await says(2, "vm switchover db --force --yes", []), /loses/);
+    const regained = /gains backup job "nightly", snapshot job "hourly" and port forward "tcp-5432"/;
+    const output = await says(2, "vm switchover db --force --yes", [regained]);
+    assert.deepEqual(output.match(/loses .*?(?= effect:|$)/g), ['loses backup job "local"']);
     await untilShown(hosts, 1, vm.uuid, { state: "running" });
     assert.equal(await priorityAt(1), 7);
   });
