@@ -63,8 +63,9 @@ async function cluster(url: string) {
       await offsite.upload({ target, vm, name: place.name });
       return place.name;
     },
-    /** Leaves the snapshots as older versions write them. */
+    /** Leaves the target as older versions do: without these tags, and without a record of its snapshots. */
     async untag(): Promise<void> {
+      await Deno.remove(store.tree.at(".virtxd/adopted-snapshots"), { recursive: true });
       const { id, host } = await services.identity();
       await (await targets.open(target)).restic.run([
         "tag",
