@@ -12,7 +12,7 @@ import { CephDesk } from "../lab/support/ceph_desk.ts";
 class Scene {
   readonly moments = new Map<string, Content>();
 
-  private constructor(readonly vm: KnownVm, readonly directory: string) {}
+  constructor(readonly vm: KnownVm, readonly directory: string) {}
 
   static async start(cluster: LabCluster, name: string, second: string = "b.raw"): Promise<Scene> {
     const vm = await KnownVm.start(cluster, seededRandom(1), `/vms/ds/${name}`, { second });
@@ -172,15 +172,21 @@ Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
 Deno.test("a move whose copy lags pauses the guest for a moment, and then ends", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   await using cluster = await LabCluster.start(lab);
-  const scene = await Scene.start(cluster, "lagging");
-  const { vm, directory } = scene;
+  const directory = "/vms/ds/lagging";
+  // Only the first and the last block get data. With discard, the hole between them takes no time,
+  // so during the last block the copy seems to be less than a pause from its end.
+  let draws = 0;
+  const vm = await KnownVm.start(cluster, () => draws++ % 3 === 0 ? 0 : 0.99, directory, {
+    second: "b.raw,discard=yes",
+  });
+  await vm.write(2);
   await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "update.mirroring" } });
   await vm.desk.must(`(${vm.line(`vm move-disk b.raw ${directory}/c.raw`)}; echo exit $?) > said 2>&1 &`);
   await cluster.daemon(1).says("halted at a fault point");
-  // The same mirror again, but too slow to get ready.
+  // The same mirror again, but with 16 s for a block.
   await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --abort &&
     virsh blockcopy ${vm.uuid} vdb ${directory}/c.raw --format raw --reuse-external --transient-job \
-      --granularity 4096 --buf-size 4096 --bandwidth 512 --bytes`);
+      --granularity 4096 --buf-size 4096 --bandwidth 4096 --bytes`);
   await vm.desk.must(`stdbuf -oL virsh event ${vm.uuid} lifecycle --loop --timeout 300 > events 2>&1 &`);
   cluster.daemon(1).process.kill("SIGCONT");
   await vm.desk.shows("cat events", /Suspended.*Resumed/s);
@@ -189,7 +195,7 @@ Deno.test("a move whose copy lags pauses the guest for a moment, and then ends",
   await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --bandwidth 0`);
   await vm.desk.shows("cat said", /exit 0/);
   assert.match(await vm.desk.must(`virsh domstate ${vm.uuid}`), /running/);
-  await scene.end();
+  await new Scene(vm, directory).end();
 });
 
 /** Each command, whether the VM runs, and the fault points before and after which it holds. */
