@@ -5,11 +5,20 @@ import type { VmListItem } from "../../lib/model/api.gen.ts";
 import { COMPAT_VERSIONS } from "../../lib/model/compat.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
+import {
+  ADA,
+  logIn,
+  offerSeed,
+  passcode,
+  PASSWORD,
+  recoveryCode,
+} from "../support/releases/account_lines.ts";
 import { LIFTED_REFUSALS, SUCCEEDING_TODAY } from "../support/releases/day_lines.ts";
 import { FIRST_RELEASE, isSince, RECORDINGS, recordings } from "../support/releases/recordings.ts";
 import { covers, deskOf, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
+import { SMALL } from "../support/releases/session_lines.ts";
 import { lostValues } from "../support/releases/shape.ts";
-import { CREATE, openState, type StoredState } from "../support/releases/stored_state.ts";
+import { CREATE, diskId, openState, type StoredState } from "../support/releases/stored_state.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { untilJoined } from "./support/leased_lab.ts";
@@ -139,6 +148,107 @@ async function opensFormatsOfFifth(
   });
 }
 
+/** The accounts and teams that 0.6.0 has added. */
+async function opensAccountsOfSixth(
+  t: Deno.TestContext,
+  must: (line: string) => Promise<string>,
+): Promise<void> {
+  await t.step("a session and an invitation stay valid, and an ended session stays ended", async () => {
+    assert.equal(await must(`${ADA} vm list -o template={name}`), "crm\n");
+    await must("VIRTX_CONFIG=$PWD/ada.ended/config.toml virtx vm list; test $? = 77");
+    await must(offerSeed("bob.invited"));
+  });
+
+  await t.step(
+    "an account logs in with its password, and a passcode or an unused recovery code",
+    async () => {
+      await must(logIn(passcode(0), PASSWORD.normalize("NFD")));
+      await must(`${logIn(recoveryCode(1))}; test $? = 77`);
+      await must(logIn(recoveryCode(3)));
+    },
+  );
+
+  await t.step("the web UI still refuses API tokens", async () => {
+    const answer = await must(
+      "curl -sSk -X POST --oauth2-bearer $(cat admin.token) https://virt1:8080/session",
+    );
+    assert.match(answer, /second factor/);
+  });
+
+  await t.step("a team's members share its image and its quota", async () => {
+    const pipeline = "VIRTX_TOKEN=$(cat pipeline.token) VIRTX_CA_CERT=/var/lib/virtxd/pki/trusted.pem virtx";
+    await must(`${pipeline} vm create --server virt1 --image ours ${SMALL} --name second && has second 0 30`);
+    assert.match(await must(`! ${ADA} vm create --image ours ${SMALL} --name third 2>&1`), /quota/);
+    await must(`${pipeline} image delete ours --server virt1 --yes`);
+  });
+}
+
+/** The other stored formats that 0.6.0 has added. */
+async function opensFormatsOfSixth(
+  t: Deno.TestContext,
+  must: (line: string) => Promise<string>,
+): Promise<void> {
+  await t.step("an isolated VM gets back only the links that it had", async () => {
+    const countLinksDown =
+      `virsh dumpxml $(virtx vm get infected -o template={uuid}) | grep -c "link state='down'"`;
+    assert.equal(await must(`virtx vm update infected --memory 96MiB -q && ${countLinksDown}`), "2\n");
+    assert.equal(await must(`virtx vm reconnect infected -q && ${countLinksDown}`), "1\n");
+  });
+
+  await t.step("a pool for backups takes no disk, and a failed check stays until one passes", async () => {
+    assert.match(await must(`! ${CREATE} misplaced --disk size=1MiB,pool=safe 2>&1`), /only for backups/);
+    const failedCheck = async () => JSON.parse(await must("virtx storage get /vms -o json")).failed_check;
+    assert.match((await failedCheck()).hosts[0].problems[0], /checks/);
+    await must("virtx storage check /vms");
+    assert.equal(await failedCheck(), null);
+  });
+
+  await t.step(
+    "a protected increment of a grown disk stays, and restores without the skipped disk",
+    async () => {
+      assert.match(await must("! virtx backup delete grown --all --yes 2>&1"), /protected/);
+      await must("virtx backup delete grown $(virtx backup list grown -o name | head -1) --yes");
+      await must("virtx backup restore grown --name regrown && has regrown 0 31 && has regrown 20 32");
+      assert.equal(await must("disk regrown 2"), "");
+    },
+  );
+
+  await t.step("a disk is known by its former path, and a kept one passes on its ID", async () => {
+    await must("virtx vm update moved moved.yaml --yes && has moved 0 33");
+    assert.equal(await must("disk moved"), "/vms/ds/elsewhere.qcow2\n");
+    await must(`${CREATE} heir --disk size=1MiB,name=data,keep=yes`);
+    assert.equal(await must(diskId("heir/disk1")), await must("cat heir.id"));
+  });
+
+  await t.step("a VM starts without its remote, and a discarded replica has its held point", async () => {
+    await must("virtx vm start alone && virtx vm kill alone --yes");
+    const { points } = JSON.parse(await must("virtx replica get discarded -o json"));
+    await must(
+      `virtx replica promote discarded --point ${
+        points.find(({ held }: { held: boolean }) => held).id
+      } --confirm-down --no-start --yes`,
+    );
+    await must("has discarded 0 34");
+  });
+
+  await t.step("a vault restores the last backup that is not suspect, and keeps its alerts", async () => {
+    await must("virtx backup verify books");
+    await must("virtx backup restore books --name rescued && has rescued 0 36 && has rescued 1 37");
+    assert.equal(await must("virtx vault accept berlin --yes -o template={accepted}"), "2\n");
+    await must("virtx backup restore books --yes && has books 1 38");
+  });
+
+  await t.step("the report has the receipt of a vault", async () => {
+    const { vms } = JSON.parse(await must("virtx report -o json"));
+    assert.equal(vms.find(({ name }: { name: string }) => name === "saved").immutable.place, "attic");
+  });
+
+  await t.step("a remote has its shared role once the host is no vault", async () => {
+    await must("virtx vault delete berlin --yes");
+    assert.equal(await must("virtx remote get b -o template={share}"), "operator\n");
+  });
+}
+
 const SESSIONS = recordings<readonly Exchange[]>("session.json");
 for (const [at, [release, session]] of SESSIONS.entries()) {
   const isFirst = release === FIRST_RELEASE;
@@ -221,6 +331,15 @@ for (const [release, state] of recordings<StoredState>("state.json")) {
       await must("virtx audit --check");
     });
 
+    if (isSince(release, "0.6.0")) {
+      // The later steps create VMs.
+      await t.step("a cordoned host takes no VM until it is opened", async () => {
+        assert.equal(await must("virtx host get virt1 -o template={cordon.reason}"), "retired\n");
+        assert.match(await must(`! ${CREATE} unwanted 2>&1`), /uncordon/);
+        await must("virtx host uncordon virt1");
+      });
+    }
+
     await t.step("tokens keep their scope, and a revoked one stays revoked", async () => {
       // The VMs are off, so a pause that is permitted gets 422.
       const cases = [["admin", "saved", 422], ["blue", "layered", 422], ["blue", "saved", 403], [
@@ -266,6 +385,10 @@ for (const [release, state] of recordings<StoredState>("state.json")) {
 
     if (isSince(release, "0.4.0")) await opensFormatsOfFourth(t, must, state);
     if (isSince(release, "0.5.0")) await opensFormatsOfFifth(t, must, state);
+    if (isSince(release, "0.6.0")) {
+      await opensAccountsOfSixth(t, must);
+      await opensFormatsOfSixth(t, must);
+    }
 
     await t.step("a VM with HA is restarted after a crash", async () => {
       await must("has guarded 0 6 && virtx vm start guarded");

@@ -88,6 +88,8 @@ Deno.test("outputs may gain fields, last columns and labels, but lose or change 
     ["NAME  STATE\n", "NAME  HOST  STATE\n", "column 2: STATE"],
     [metric('a="1",b="2"'), metric('a="3",c="2"'), "up{b}"],
     ['{"readlatency":1,"facts":{"disks":[{"a":1}]}}', '{"facts":{"disks":[]}}'],
+    ['{"bottlenecks":[{"a":1}]}', '{"bottlenecks":[]}'],
+    ['{"a_fields":{"undeclared":[],"complete":null}}', '{"a_fields":{}}', "$.a_fields.complete"],
     ["Nothing changes.", "No changes."],
   ];
   for (const [old, now, ...lost] of cases) {

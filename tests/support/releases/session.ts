@@ -3,7 +3,7 @@ import type { CommandOutput } from "../../../scripts/command.ts";
 import { Deadline } from "../../../scripts/deadline.ts";
 import { stderr } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { CliHost } from "../../lab/support/cli_host.ts";
+import { CliHost, DESK } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
@@ -11,17 +11,16 @@ import { TwoSites } from "../../lab/support/two_sites.ts";
 import { APPLY_LINES, DAY_LINES, FIFTH_DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
 import { FIRST_RELEASE, isSince, recordings } from "./recordings.ts";
 import {
-  AT_B,
   COMMON_LINES,
   FIFTH_LINES,
-  FIFTH_SITE_LINES,
   FIRST_LINES,
   FOURTH_LINES,
   LATER_LINES,
-  SITE_LINES,
+  SIXTH_LINES,
   THIRD_LINES,
 } from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
+import { AT_B, FIFTH_SITE_LINES, HANDED_OVER, SITE_LINES, SIXTH_SITE_LINES } from "./site_lines.ts";
 import { TEAM_LINES } from "./team_lines.ts";
 
 /** A shell line, with the exit code and the shape of the output that a release gave. */
@@ -38,9 +37,17 @@ interface Desk {
 }
 
 /** Two clusters of one host each, which have nobody to agree with. */
-export function deskOf(sites: TwoSites): Desk {
+export function deskOf(sites: Pick<TwoSites, "desk">): Desk {
   return {
-    sh: (line) => sites.desk(line.endsWith(AT_B) ? 2 : 1).sh(line),
+    sh: async (line) => {
+      const [here, there] = line.endsWith(AT_B) ? [2, 1] : [1, 2];
+      const output = await sites.desk(here).sh(line);
+      if (line.includes(`> ${HANDED_OVER}`)) {
+        const stdin = await sites.desk(here).must(`cat ${HANDED_OVER}`);
+        await sites.desk(there).host.exec(["tee", `${DESK}/${HANDED_OVER}`], { stdin });
+      }
+      return output;
+    },
     cluster: { agreed: () => Promise.resolve() },
   };
 }
@@ -50,7 +57,7 @@ export const SESSION_FLAGS: readonly string[] = ["--sample-interval", "1s"];
 
 /** Lines that only read. Their output can lag behind a change, by gossip or sampling. */
 const READS =
-  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|^virtx (storage (files|kept)|remote vms)|--dry-run|\/metrics$/;
+  /^virtx (\w+ ){0,2}(list|get|log|top|status|verify|inventory|explain|plan|audit|disks|check)\b|^virtx (storage (files|kept)|(remote|vault) vms|remote overview|vm diagnose|search|report -o)|--dry-run|\/metrics$/;
 const LAG_MS = 30_000;
 
 /** A field's type implies that the field exists. */
@@ -70,13 +77,18 @@ export async function recordSession(release: string, executable: string): Promis
     ...isSince(release, "0.3.0") ? THIRD_LINES : [],
     ...isSince(release, "0.4.0") ? FOURTH_LINES : [],
     ...isSince(release, "0.5.0") ? FIFTH_LINES : [],
+    ...isSince(release, "0.6.0") ? SIXTH_LINES : [],
   ], previous(release, "session.json"));
 }
 
 /** Runs the lines of replication with the executable of a release, on a new lab. */
 export async function recordSites(release: string, executable: string): Promise<Exchange[]> {
   await using sites = await TwoSites.up(2, { executable });
-  const lines = [...SITE_LINES, ...isSince(release, "0.5.0") ? FIFTH_SITE_LINES : []];
+  const lines = [
+    ...SITE_LINES,
+    ...isSince(release, "0.5.0") ? FIFTH_SITE_LINES : [],
+    ...isSince(release, "0.6.0") ? SIXTH_SITE_LINES : [],
+  ];
   return await record(deskOf(sites), lines, previous(release, "sites.json"));
 }
 

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The shell lines that are recorded of a release, on the first of two hosts. Add lines for new commands. */
+import { ADA, ENROL, logIn, passcode, PASSWORD, recoveryCode } from "./account_lines.ts";
 
-const SMALL = "--memory 64MiB --cpu-model maximum";
+export const SMALL = "--memory 64MiB --cpu-model maximum";
 const CURL = "curl -s --unix-socket /run/virtxd/virtxd.sock";
 const LAST_OPERATION = "$(virtx operation list --limit 1 -o name)";
 
@@ -179,7 +180,7 @@ virtx firewall delete web -o json
 virtx network delete lan -o json
 `.trim().split("\n");
 
-/** Commands since 0.4.0. Those that need a second cluster are in {@link SITE_LINES}. */
+/** Commands since 0.4.0. Those that need a second cluster are in site_lines.ts. */
 export const FOURTH_LINES: readonly string[] = `
 virtx network create nat -o json
 virtx vm create --name shop --host virt1 ${SMALL} --disk size=1MiB,name=system --net nat --custom team=green -o json
@@ -291,50 +292,80 @@ virtx support-bundle support.tar.gz --host virt1 -o json
 mkdir -p /var/lib/libvirt/images && virtx storage adopt /var/lib/libvirt/images --host virt1 --yes -o json
 `.trim().split("\n");
 
-/** Ends a line of {@link SITE_LINES} that runs in the second cluster. */
-export const AT_B = "# at b";
-
-export function untilCopied(vm: string): string {
-  return `until virtx replica get ${vm} -o json | grep '"state": "ok"'; do sleep 1; done`;
-}
-
-/** Since 0.4.0, on two paired clusters, "a" and "b". */
-export const SITE_LINES: readonly string[] = `
-virtx vm create --name web ${SMALL} --disk size=1MiB -q
-virtx vm replicate web --to b --every 1d -o json
-${untilCopied("web")}
-virtx replica sync web -o json
-virtx replica list -o json
-virtx replica list
-virtx remote list -o json
-virtx remote list
-virtx remote get b -o json
-virtx replica get web -o json ${AT_B}
-virtx remote confirm-down b --yes
-virtx vm switchover web --force --yes -o json
-${untilCopied("web")} ${AT_B}
-virtx vm kill web --yes -q; true ${AT_B}
-virtx replica promote web --no-start --yes -o json
-virtx vm start web ${AT_B}
-virtx replica failback web --yes -o json ${AT_B}
-${untilCopied("web")}
-virtx replica delete web --yes -o json
-`.trim().split("\n");
-
-/** Since 0.5.0. The last two would fail in the session, whose networks have no agent. */
-export const FIFTH_SITE_LINES: readonly string[] = `
-virtx remote update b --bandwidth 100MiB -o json
-virtx vm create --name db ${SMALL} --disk size=1MiB -q && virtx vm replicate db --to b --every 1d --verify 7d -q
-${untilCopied("db")}
-virtx replica verify db -o json
-virtx vm switchover db --check -o json
-virtx vm switchover db --yes -q
-${untilCopied("db")} ${AT_B}
-virtx remote vms -o json
-virtx remote vms
-virtx vm create --name db ${SMALL} --disk size=1MiB -q
-virtx vm release db --yes
-virtx vm release db --force --yes -o json
-virtx firewall disconnect -o json
-virtx cluster test --host virt1 --pool /vms --cpu-model maximum -o json
+/**
+ * Commands since 0.6.0. No guest has an address and no S3 listens, so those calls only have exit codes.
+ * Problems and bottlenecks depend on the machine and its load, so grep picks what does not.
+ */
+export const SIXTH_LINES: readonly string[] = `
+virtx vm create --name crm --host virt1 ${SMALL} --cpus cores=1,threads=2 --disk size=1MiB --disk size=1MiB,name=swap,skip-backup=yes --net bridge=br0 --fs-freeze no --tag app=sales -o json
+virtx vm create --name erp --host virt1 ${SMALL} --machine pc --disk size=1MiB,bus=ide --tag app=sales -q
+virtx vm update --selector app=sales --description invoices -o json
+virtx vm wait crm erp --for poweroff -o json
+virtx vm export crm --format json
+virtx vm list --tag app --name 'c*' --sort -memory -o json
+virtx vm list --tag app=sales -o csv | grep '^uuid,name,state,'
+virtx search invoices -o json
+virtx search invoices
+virtx snapshot create crm erp release -q && virtx snapshot update --all release --description tested -o json
+virtx snapshot list --name release -o json
+virtx snapshot list
+virtx snapshot revert crm erp release --yes -o json
+virtx snapshot delete --selector app=sales release --dry-run -o json
+virtx snapshot delete --all release --yes -o json
+virtx vm backup crm erp -q && virtx vm backup crm -o json
+virtx backup protect crm --note audit -o json
+virtx backup update crm $(virtx backup list crm -o name | tail -1) --description clean -o json
+virtx backup list --selector app=sales -o json
+virtx backup verify crm erp -o json
+virtx backup delete crm --all --yes
+virtx backup unprotect crm -o json
+virtx backup target set far --lock 30d
+virtx backup target backups far --as-of 2025-01-01T00:00
+virtx backup restore crm --name examined --host virt1 --isolated -o json
+virtx vm start crm -q && virtx vm isolate crm -o json
+${CURL} localhost/vms/$(virtx vm get crm -o template={uuid})/isolation
+virtx problem list -o 'template={code} {title}' | grep '^vm_isolated .'
+virtx vm diagnose erp -o json
+virtx vm diagnose crm -o template={limits.vcpus} | grep -x 2
+virtx vm ip crm
+virtx vm reconnect crm examined -o json
+virtx host cordon virt2 --reason retired -o json
+virtx host get virt2 -o template={cordon.reason} | grep -x retired
+virtx vm migrate erp --host virt2
+virtx host uncordon virt2 -o json
+virtx host drain virt1 --copy-disks --dry-run -o json
+virtx team create sales --private --net bridge=br0 --max-vms 5 -o json
+virtx team update sales --max-vms 1 -o json
+virtx team set spare --max-disk 1GiB -o json
+virtx vm hand-over erp --team sales --dry-run -o json
+virtx vm hand-over erp --team sales --yes -o json
+virtx token create pipeline --role operator --team sales -o json
+virtx user invite ada --role operator --team spare -o json
+virtx user update ada --team sales -o json
+virtx user reset ada -o json
+virtx user reset ada &> ada.invited && ${ENROL}
+${logIn(passcode(1))} -o json
+${ADA} whoami -o json
+${ADA} vm create --name second ${SMALL} --disk size=1MiB
+${ADA} session list -o json
+${ADA} session list
+${ADA} session end all -o json
+${
+  logIn(recoveryCode(1))
+} -q && printf '${PASSWORD}\\nanother-password\\n' | ${ADA} user password --passcode ${
+  recoveryCode(2)
+} -o json
+virtx user list -o json
+virtx user list
+virtx user get ada -o json
+virtx team list -o json
+virtx team list
+virtx team get sales -o json
+virtx quota --of-team sales -o json
+virtx user policy --second-factor yes -o json
+virtx report -o json
+virtx report --html report.html && grep -q crm report.html
+virtx user delete ada -o json
+virtx team delete sales
+virtx team delete spare -o json
 `.trim().split("\n");

@@ -3,9 +3,11 @@
 const KEYWORD = /\.(state|hoststate|op|role|class)$|^\$\.(status|code)$/;
 /** Fields whose content depends on the machine's hardware, load or file systems, the time or the version. */
 const VOLATILE =
-  /\.(obstacles|warnings|flaws|conditions|versions|points)$|\.facts\.(devices|disks|nics|unknown)$/;
+  /\.(obstacles|warnings|flaws|conditions|versions|points|bottlenecks)$|\.facts\.(devices|disks|nics|unknown)$/;
 /** Fields that only exist if the guest has done I/O in the last sample. */
 const TRANSIENT = /\.(read|write)latency$/;
+/** Marks parts of a message, and may vanish when that is reworded. */
+const WORDING = /_fields\.undeclared$/;
 const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 
 /**
@@ -31,7 +33,7 @@ function factsOf(output: string): Iterable<string> {
 }
 
 function* jsonFacts(value: unknown, path: string): Generator<string> {
-  if (TRANSIENT.test(path)) return;
+  if (TRANSIENT.test(path) || WORDING.test(path)) return;
   yield path; // all that a null promises
   if (value === null) return;
   yield `${path}: ${Array.isArray(value) ? "array" : typeof value}`;

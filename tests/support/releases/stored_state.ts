@@ -5,8 +5,11 @@ import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { IMAGES, OldHost, POOL } from "../../lab/support/old_host.ts";
+import { ADA, ENROL, logIn, recoveryCode } from "./account_lines.ts";
 import { isSince } from "./recordings.ts";
-import { PROXMOX_FILES, untilCopied } from "./session_lines.ts";
+import { deskOf } from "./session.ts";
+import { PROXMOX_FILES } from "./session_lines.ts";
+import { AT_B, HANDED_OVER, untilCopied, VAULT_INVITATION } from "./site_lines.ts";
 
 /** Describes the archive of a secured host. Its keys, tokens and secrets belong to a lab that is gone. */
 export interface StoredState {
@@ -106,6 +109,54 @@ virtx vm replicate departed --to b --every 1d --verify 7d && ${untilCopied("depa
 virtx vm switchover departed --yes && ${untilCopied("departed")}
 `.trim().split("\n");
 
+/** Prints the ID of the attached disk whose path has this part. */
+export function diskId(part: string): string {
+  return `virtx vm disks -o 'template={path} {id}' | grep -Po '${part}\\S* \\K.+'`;
+}
+
+const BACKUP_POOL = "/vms/ds/safe";
+const MOUNT_BACKUP_POOL = `mount --mkdir --bind /vms/safe ${BACKUP_POOL}`;
+const ON_REQUEST = "--every none --test none";
+
+/** Since 0.6.0. Each cluster is a vault of the other. The cordon comes last, because it refuses new VMs. */
+const SIXTH_SETUP: readonly string[] = `
+(cd /vms/.virtxd && rm -df checks && touch checks && ! virtx storage check /vms && rm checks) # a file is in its way
+virtx team create sales --private --net lan --max-vms 2 --max-disk 1GiB
+virtx token create pipeline --role operator --team sales -q > pipeline.token
+virtx user invite ada --role operator --team sales &> ada.invited && ${ENROL} && virtx user invite bob > bob.invited
+${logIn(recoveryCode(1))} && cp -r ada ada.ended && ${ADA} logout
+${logIn(recoveryCode(2))}
+${CREATE.replace("virtx", ADA)} crm && put crm 0 30
+qemu-img convert -O qcow2 $(disk crm) ours.qcow2 && ${ADA} image add ours ours.qcow2 --arch amd64
+${CREATE} infected --net bridge=br0 --net bridge=br0,link=down --fs-freeze no && virtx vm isolate infected
+mkdir /vms/safe && ${MOUNT_BACKUP_POOL} && virtx storage add safe --backups-only
+${CREATE} grown --disk size=1MiB,name=swap,skip-backup=yes && put grown 0 31 && virtx vm backup grown --pool safe
+virtx vm update grown --disk path=$(disk grown),size=2MiB && put grown 20 32
+virtx vm backup grown --pool safe | grep 'only the changes' && virtx backup protect grown --note audit
+${CREATE} moved --machine pc --disk size=1MiB,bus=ide && virtx vm export moved > moved.yaml
+virtx vm move-disk moved disk0.qcow2 /vms/ds/elsewhere.qcow2 && put moved 0 33
+${CREATE} heir --disk size=1MiB,name=data,keep=yes && ${diskId("heir/disk1")} > heir.id
+virtx vm delete heir --storage --now --yes
+${CREATE} alone && virtx vm replicate alone --to b --every 1d --start-alone && ${untilCopied("alone")}
+virtx remote update b --trash 14d --accept-memory yes --share operator
+${CREATE} discarded && put discarded 0 34 && virtx vm replicate discarded --to a --every 1d --keep 0 && ${
+  untilCopied("discarded")
+} ${AT_B}
+put discarded 0 35 && virtx replica sync discarded && virtx replica delete discarded --yes ${AT_B}
+${
+  CREATE.replace("=1MiB", "=2MiB")
+} books && qemu-io -c 'write -P 36 0 2M' $(disk books) && virtx vm backup books ${AT_B}
+put books 1 37 && ${CREATE} vanished && ${CREATE} retired && virtx vm backup books vanished retired ${AT_B}
+virtx vault invite cellar > ${HANDED_OVER} ${AT_B}
+virtx vault add berlin ${VAULT_INVITATION} ${ON_REQUEST} --keep-last 5 --keep-daily 7 --quota 1GiB && virtx vault pull berlin
+qemu-io -c 'write -P 38 0 2M' $(disk books) && virtx vm backup books ${AT_B}
+virtx backup delete vanished --all --yes && virtx backup delete retired --all --yes ${AT_B}
+virtx vault pull berlin && virtx vault accept berlin retired --yes && virtx vault update berlin --address 127.0.0.1:9
+virtx vault invite attic > ${HANDED_OVER}
+virtx vault add munich ${VAULT_INVITATION} ${ON_REQUEST} && virtx vault pull munich --vm saved ${AT_B}
+virtx user policy --second-factor yes && virtx host cordon virt1 --reason retired
+`.trim().split("\n");
+
 const LISTINGS: readonly string[] = [
   ...["layered", "saved", "guarded", "seeded"].map((vm) => `virtx vm export ${vm} --format json`),
   ...["backup", "trash", "token", "secret", "image", "preset", "operation"].map((noun) =>
@@ -133,16 +184,27 @@ const FIFTH_LISTINGS: readonly string[] = [
   "virtx audit --name reshaped --details -o json",
 ];
 
-/** Fields with prose, or with what the file system has allocated. */
-const UNSTABLE: readonly string[] = ["why", "reason", "warnings", "physical", "used", "space", "error"];
+const SIXTH_LISTINGS: readonly string[] = [
+  ...["infected", "grown", "moved"].map((vm) => `virtx vm export ${vm} --format json`),
+  ...["user", "team", "vault"].map((noun) => `virtx ${noun} list -o json`),
+  ...["berlin", "attic"].map((name) => `virtx vault vms ${name} -o json`),
+  `${ADA} session list -o json`,
+  "virtx user policy -o json",
+  "virtx quota --of-team sales -o json",
+  "virtx replica get discarded -o json",
+];
+
+/** Fields with prose or its parts, or with what the file system has allocated. */
+const UNSTABLE = /^(why|reason|warnings|error|doubt|alert|\w+_fields|physical|used|space)$/;
 
 const FILES =
   "vms var/lib/virtxd etc/libvirt/qemu/*.xml run/virtxd/*.operations tmp/desk/*.token tmp/desk/*.sums";
 const FIFTH_FILES = `${IMAGES.slice(1)} etc/systemd/system/*.mount tmp/desk/{blog,plan}.yaml`;
+const SIXTH_FILES = "tmp/desk/{ada*,bob.invited,heir.id,moved.yaml}";
 
 /**
  * Sets up a host with the executable of a release, uses it, and writes its files to an archive. A second
- * cluster is only there to replicate a VM each way.
+ * cluster is only there to replicate VMs and to pull backups, each way.
  */
 export async function recordState(
   release: string,
@@ -150,6 +212,7 @@ export async function recordState(
   archive: string,
 ): Promise<StoredState> {
   const isSinceFifth = isSince(release, "0.5.0");
+  const isSinceSixth = isSince(release, "0.6.0");
   await using lab = await TestLab.up({ hosts: 2, sites: 2, bare: true, sanlock: true });
   const initialised = async (n: number): Promise<CliHost> => {
     await lab.host(n).install(executable, "/usr/local/bin/virtxd");
@@ -164,24 +227,30 @@ export async function recordState(
     `${PATTERNS}${CREATE} received && put received 0 11 && virtx vm replicate received --to a --every 1d`,
   );
   if (isSinceFifth) await new OldHost(host).define("adopted", "adopted.img");
-  for (const line of [...SETUP, ...isSinceFifth ? FIFTH_SETUP : []]) await desk.must(PATTERNS + line);
+  const sites = deskOf({ desk: (n) => n === 1 ? desk : remote });
+  for (const line of [...SETUP, ...isSinceFifth ? FIFTH_SETUP : [], ...isSinceSixth ? SIXTH_SETUP : []]) {
+    const { code, stdout, stderr } = await sites.sh(PATTERNS + line);
+    if (code !== 0) throw new Error(`${line}: exit code ${code}\n${stderr}${stdout}`);
+  }
   await desk.must("virtx remote update b --address 127.0.0.1:9");
   await desk.shows("virtx ha status", /guarded.*stopped/);
   const listings: Record<string, unknown> = {};
-  for (const line of [...LISTINGS, ...isSinceFifth ? FIFTH_LISTINGS : []]) {
+  for (
+    const line of [...LISTINGS, ...isSinceFifth ? FIFTH_LISTINGS : [], ...isSinceSixth ? SIXTH_LISTINGS : []]
+  ) {
     listings[line] = JSON.parse(
       await desk.must(line),
-      (key, value) => UNSTABLE.includes(key) ? undefined : value,
+      (key, value) => UNSTABLE.test(key) ? undefined : value,
     );
   }
   await desk.must(
     "systemctl stop virtxd && sanlock client rem_lockspace -s $(sanlock client gets | cut -d' ' -f2)",
   );
   if (isSinceFifth) await desk.must(`umount ${POOL}`);
+  if (isSinceSixth) await desk.must(`umount ${BACKUP_POOL}`);
+  const files = [FILES, isSinceFifth ? FIFTH_FILES : "", isSinceSixth ? SIXTH_FILES : ""].join(" ");
   // The record of the machine is left out, as when a host moves to other hardware.
-  await desk.must(
-    `cd / && tar -czf /tmp/state --exclude machines ${FILES} ${isSinceFifth ? FIFTH_FILES : ""}`,
-  );
+  await desk.must(`cd / && tar -czf /tmp/state --sparse --exclude machines ${files}`);
   await Deno.copyFile(await host.path("/tmp/state"), archive);
   return { hostUuid: host.record.uuid, recordedAt: Date.now(), listings };
 }
@@ -213,6 +282,10 @@ export async function openState(
           await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/keeper"]);
           await host.exec(["mount", "--bind", IMAGES, POOL]); // as its unit does at boot
         }
+        if (isSince(release, "0.6.0")) {
+          await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/heir"]);
+          await host.exec(MOUNT_BACKUP_POOL.split(" "));
+        }
       },
     }),
   );
@@ -222,6 +295,8 @@ export async function openState(
   );
   await untilJoined(desk.cluster);
   const clock = Object.entries(env).map(([name, value]) => `${name}='${value}'`).join(" ");
-  const programs = ["virtx", "curl"].map((name) => `${name}() { env ${clock} ${name} "$@"; }`).join("\n");
+  const programs = ["virtx", "curl", "date"].map((name) => `${name}() { env ${clock} ${name} "$@"; }`).join(
+    "\n",
+  );
   return (line) => desk.must(programs + PATTERNS + line);
 }
