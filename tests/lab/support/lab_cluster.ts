@@ -19,6 +19,7 @@ export interface Listed {
     readonly host?: string;
     readonly runstate?: number;
     readonly memory?: number;
+    readonly version?: string;
     readonly conditions?: readonly { readonly part: string }[];
   };
 }
@@ -151,6 +152,7 @@ export class LabCluster implements AsyncDisposable {
       );
     }
     for (const n of this.served) await this.#reliedOn(n, timeoutMs);
+    await this.#versionsAgreed(timeoutMs);
     return performance.now() - began;
   }
 
@@ -186,6 +188,22 @@ export class LabCluster implements AsyncDisposable {
   #runs(n: number): boolean {
     const daemon = this.#daemons.get(n);
     return daemon?.process.pid !== undefined && !this.#frozen.has(daemon);
+  }
+
+  /** A daemon that restarts quickly stays active for the others, who only hear of its new version by gossip. */
+  async #versionsAgreed(timeoutMs: number): Promise<void> {
+    await until("all hosts to know each other's versions", async () => {
+      const views = await Promise.all(this.served.map(async (n) => {
+        const versions = new Map((await this.hosts(n)).map(({ uuid, fields }) => [uuid, fields.version]));
+        return { uuid: this.uuid(n), own: versions.get(this.uuid(n)), versions };
+      }));
+      // The first releases list no versions.
+      const listing = views.filter(({ own }) => own !== undefined);
+      const isAgreed = listing.every(({ versions }) =>
+        listing.every(({ uuid, own }) => versions.get(uuid) === own)
+      );
+      return isAgreed || undefined;
+    }, timeoutMs);
   }
 
   /** Waits until no other daemon says that the one of host n does not answer, or that its VMs are unknown. */
