@@ -20,7 +20,7 @@ Deno.test("a running VM is cloned, and keeps its data and snapshots whenever vir
   await vm.write();
 
   await t.step("the clone has the data of its moment, and no snapshot", async () => {
-    assert.match(await vm.must("vm clone copy --dry-run"), /only crash-consistent/);
+    assert.match(await vm.must("vm clone copy --dry-run 2>&1"), /only crash-consistent/);
     assert.match(await vm.must("vm clone copy"), /only crash-consistent/);
     const clone = await vm.copy("copy");
     await untilTidy();
