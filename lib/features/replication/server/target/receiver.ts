@@ -51,11 +51,19 @@ interface Verdict {
   readonly planned: PlannedVm | undefined;
 }
 
+/** The error that has ended a replica's last session. */
+interface Failure {
+  readonly remote: string;
+  readonly session: string;
+  readonly error: unknown;
+}
+
 /** Takes what remotes send. Each can only reach the replicas that it has created. */
 export class Receiver {
   readonly #site: Site;
   readonly #replicas: Replicas;
   readonly #verdicts = new Map<string, Verdict>();
+  readonly #failures = new Map<string, Failure>();
 
   constructor(site: Site, replicas: Replicas) {
     this.#site = site;
@@ -74,6 +82,7 @@ export class Receiver {
       await this.#site.work.requireStorage("receive a replica");
       const record = await this.#admit(remote, vm, request);
       await replicas.endSession(vm);
+      this.#failures.delete(vm);
       const store = replicas.store(vm);
       if (!replicas.drilled.has(vm)) {
         await store.mergeSurplus(request.keep ?? record.settings.keep, await this.#trashOf(remote)).catch((
@@ -120,23 +129,33 @@ export class Receiver {
     isFinished = false,
   ): Promise<T> {
     const { sessions } = this.#replicas;
-    const ended = new VirtxError("conflict", "the transfer was ended; the next one resumes it");
     const open = sessions.values().find(({ session, record }) =>
       session.id === id && record.remote === remote.id
     );
-    if (open === undefined) throw ended;
+    if (open === undefined) throw this.#whyEnded(remote, id);
     const { vm } = open.record;
     return await this.#replicas.exclusively(vm, "receive a replica", async () => {
-      if (sessions.get(vm) !== open || (open.point !== undefined) !== isFinished) throw ended;
+      if (sessions.get(vm) !== open || (open.point !== undefined) !== isFinished) {
+        throw this.#whyEnded(remote, id);
+      }
       open.usedAt = performance.now();
       try {
         return await task(open);
       } catch (error) {
         // After a failed write or flush, nothing is known of what is durable.
+        this.#failures.set(vm, { remote: remote.id, session: id, error });
         await this.#replicas.endSession(vm);
         throw error;
       }
     });
+  }
+
+  /** A sender has several requests under way, and reports the error that reaches it first. */
+  #whyEnded(remote: Remote, session: string): unknown {
+    const failure = this.#failures.values().find((one) =>
+      one.session === session && one.remote === remote.id
+    );
+    return failure?.error ?? new VirtxError("conflict", "the transfer was ended; the next one resumes it");
   }
 
   async write(remote: Remote, id: string, disk: string, body: Uint8Array): Promise<void> {
@@ -272,6 +291,7 @@ export class Receiver {
     await this.#replicas.remove(record.vm);
     await replaceRecord(this.#site, record, undefined);
     this.#verdicts.delete(record.vm);
+    this.#failures.delete(record.vm);
   }
 
   /** Frees what senders have left open. */
