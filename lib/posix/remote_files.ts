@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import type { MessageLike } from "../model/message.ts";
+import { type MessageLike, safe } from "../model/message.ts";
 import { isBelow } from "../model/paths.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
@@ -143,10 +143,10 @@ export class RemoteFiles implements Responsive, Disposable {
     const reason = this.#silence();
     return reason === undefined
       ? undefined
-      : new VirtxError("storage_unavailable", reason, { retryAfterS: RETRY_AFTER_S });
+      : new VirtxError("storage_unavailable", safe(reason), { retryAfterS: RETRY_AFTER_S });
   }
 
-  async whileAnswering<T>(task: Promise<T>, describe = (reason: string): MessageLike => reason): Promise<T> {
+  async whileAnswering<T>(task: Promise<T>, describe: (reason: string) => MessageLike = safe): Promise<T> {
     const hung = Promise.withResolvers<never>();
     const giveUp = (reason: string) => hung.reject(new VirtxError("timeout", describe(reason)));
     this.#impatient.add(giveUp);
@@ -327,7 +327,7 @@ export class RemoteFiles implements Responsive, Disposable {
     if (silentMs < this.#hungMs) return undefined;
     const path = this.#inner.find(({ id }) => id === mount)?.path ?? "what was mounted there";
     const reason = `"${path}" has not answered for ${seconds(silentMs)} s`;
-    return new VirtxError("storage_unavailable", reason, { retryAfterS: RETRY_AFTER_S });
+    return new VirtxError("storage_unavailable", safe(reason), { retryAfterS: RETRY_AFTER_S });
   }
 
   /** Gives up calls to file systems inside the storage that hang, and reports those that answer again. */
@@ -394,7 +394,7 @@ export class RemoteFiles implements Responsive, Disposable {
     this.#hungFor ??= 0;
     const refused = this.#allLanes.filter((lane) => this.#refusalOf(lane.kind))
       .flatMap((lane) => [...lane.takeWaiting(), ...(lane.kind === "read" ? lane.open : [])]);
-    const error = new VirtxError("storage_unavailable", reason, { retryAfterS: RETRY_AFTER_S });
+    const error = new VirtxError("storage_unavailable", safe(reason), { retryAfterS: RETRY_AFTER_S });
     for (const call of refused) call.reject(error);
     // Callers whose own calls were just refused get a better message from that, so these waits end one tick
     // later.

@@ -84,7 +84,9 @@ export class Disks {
   /** Creates a disk as planned. If it throws, it has undone what it could; call {@link undo} to make sure. */
   async provision(created: CreatedDisk, disk: NewDisk, signal?: AbortSignal): Promise<void> {
     const { path, size, prov } = disk, began = performance.now();
-    const what = msg`Cannot create disk "${path}" (${formatSize(size)}, ${enumName(DiskProvisioning, prov)})`;
+    const what = msg`Cannot create disk "${path}" (${formatSize(size)}, ${
+      safe(enumName(DiskProvisioning, prov))
+    })`;
     try {
       await onStorage(what, async () => creatorOf(await this.driver(path)).create(created, disk, signal));
     } catch (error) {

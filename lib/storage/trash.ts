@@ -4,7 +4,7 @@ import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorDetail, ignoring, isInvalid, VirtxError } from "../model/error.ts";
-import { type MessageLike, msg, safe } from "../model/message.ts";
+import { mention, type MessageLike, msg, safe } from "../model/message.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { Health } from "../diagnostics/health.ts";
@@ -237,7 +237,9 @@ export class Trash {
     const listed = stored.files.map((file) => ({ ...file, path: placeOf(file.path, target) }));
     const way = stored.xml === undefined
       ? ""
-      : msg`, or give the VM another name and free paths: [virtx trash restore ${id} --name NAME]`;
+      : msg`, or give the VM another name and free paths: [virtx trash restore ${
+        mention.value(id)
+      } --name NAME]`;
     return { stored, info: { ...stored, files: listed }, files, free: await this.#requireFree(files, way) };
   }
 
@@ -535,7 +537,7 @@ function isCopy({ path }: { readonly path: string }): boolean {
 }
 
 function taken(path: string, way: MessageLike): VirtxError {
-  return new VirtxError("conflict", msg`"${path}" exists; move it away first${way}`);
+  return new VirtxError("conflict", msg`"${mention.path(path)}" exists; move it away first${way}`);
 }
 
 function causeOf(id: string): string {

@@ -17,7 +17,7 @@ import type { OperationControl } from "./operations/operation_handle.ts";
 import { LayeredVm } from "./snapshots/layered_vm.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
 import { allDisks } from "../model/vm.ts";
-import { msg } from "../model/message.ts";
+import { msg, safe } from "../model/message.ts";
 import { given } from "../std/given.ts";
 import { quoteIfNeeded } from "../std/quote.ts";
 import { physicalMiB, sparsifyAll } from "./sparsify.ts";
@@ -98,7 +98,7 @@ function thinFiles(xml: string, control: OperationControl | undefined): readonly
   if (other.length > 0) {
     control?.warn(
       msg`skipped, because they are not thin files: ${
-        other.map(({ path }) => path).map(quoteIfNeeded).join(", ")
+        safe(other.map(({ path }) => path).map(quoteIfNeeded).join(", "))
       }`,
     );
   }

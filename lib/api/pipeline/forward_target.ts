@@ -61,7 +61,7 @@ export class ForwardTargets {
     if (others && member?.cstate === HostState.active) {
       const away = virtxdAway(host?.conditions);
       if (away === undefined) return { peer: member.peer, client: others.client };
-      const why = msg`host "${member.peer.name}" is active, but ${away.reason}`;
+      const why = msg`host "${member.peer.name}" is active, but ${safe(away.reason)}`;
       throw new VirtxError("host_unavailable", msg`Cannot ${what}: ${why}`, { retryAfterS: AWAY_RETRY_S });
     }
     const name = host?.def.name ?? member?.peer.name;

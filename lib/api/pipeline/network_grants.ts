@@ -13,7 +13,7 @@ import { staticAddresses } from "../../model/definition/cloud_init.ts";
 import { isOnSameNetwork, matchNets } from "../../model/definition/same_devices.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type MessageLike, msg, safe } from "../../model/message.ts";
+import { type Message, msg, safe } from "../../model/message.ts";
 import { NETWORK_NAME, networkOf } from "../../model/network.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
@@ -133,7 +133,7 @@ export class NetworkGrants {
       const missing = neededGrants(net, def.vlanid).find((one) =>
         !networks.includes(one) && !kept.includes(one)
       );
-      if (missing) throw notGiven(missing, await this.usable(user));
+      if (missing) throw notGiven(safe(missing), await this.usable(user));
     }
   }
 
@@ -223,7 +223,7 @@ export function onUsableNetworks(def: Vmdef, scope: VmScope, usable: readonly st
   return { ...def, nets, vlanid: 0, ...!target && { boot_order: undefined, network_boot: undefined } };
 }
 
-function notGiven(what: MessageLike, usable: readonly string[]): VirtxError {
+function notGiven(what: Message, usable: readonly string[]): VirtxError {
   const choice = usable.length > 0 ? msg`use ${safe(usable.join(" or "))}, or ` : "";
   return new VirtxError(
     "denied",

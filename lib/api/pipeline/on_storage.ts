@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { type MessageLike, msg } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
 import type { Responsive } from "../../posix/files.ts";
 
 /**
@@ -15,5 +15,5 @@ export async function onStorage<T>(
 ): Promise<T> {
   const refusal = storage.refusal();
   if (refusal) throw VirtxError.wrap(refusal, msg`Cannot ${what}`);
-  return await storage.whileAnswering(task(), (reason) => msg`Cannot ${what} yet: ${reason}`);
+  return await storage.whileAnswering(task(), (reason) => msg`Cannot ${what} yet: ${safe(reason)}`);
 }

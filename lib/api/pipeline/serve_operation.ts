@@ -63,7 +63,7 @@ async function serveFilter<Query extends z.ZodObject, Body extends z.ZodType>(
   showBody(request);
   if (request.body === null) {
     const known = Object.values(fields).join(", ");
-    throw invalidRequest([fieldIssue("", msg`cannot be read; filter by query parameters: ${known}`)]);
+    throw invalidRequest([fieldIssue("", msg`cannot be read; filter by query parameters: ${safe(known)}`)]);
   }
   const { value, bytes } = await readBody({ request, exchange }, bodies);
   const issues: FieldIssue[] = [];

@@ -196,7 +196,7 @@ export class TokenGuard {
       const response = await this.#limits.answer(operation, labelled, handler, defined);
       const isKept = labelled !== input && input.uuid !== "" && response.ok &&
         !response.headers.has("warning");
-      const warning = msg`the custom field "${scope.custom?.name}" is kept: your token needs it`;
+      const warning = msg`the custom field "${safe(scope.custom?.name ?? "")}" is kept: your token needs it`;
       return addWarning(response, isKept ? warning : undefined);
     });
   }

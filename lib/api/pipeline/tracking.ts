@@ -6,7 +6,7 @@ import { settlesWithin } from "../../std/timeout.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { hostOfId, newIdOfHost } from "../../model/cluster/host_id.ts";
 import { nameOf, type Principal } from "../../model/access/principal.ts";
-import { messageAt, msg } from "../../model/message.ts";
+import { messageAt, msg, safe } from "../../model/message.ts";
 import type { WorkflowControl } from "../../vm/operations/operation_handle.ts";
 import type { OperationRun, Operations, OperationTargets } from "../../vm/operations/operations.ts";
 import { purposeOf } from "./purpose.ts";
@@ -89,7 +89,8 @@ export class Tracking {
     if (!change.needsStorage) return await answer;
     return await this.#storage.whileAnswering(
       answer,
-      (reason) => msg`Cannot ${purpose} yet: ${reason}; operation ${run.operation.id} goes on when it does`,
+      (reason) =>
+        msg`Cannot ${purpose} yet: ${safe(reason)}; operation ${run.operation.id} goes on when it does`,
     );
   }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { errorDetail, isNotFound, VirtxError } from "../../model/error.ts";
 import { type Principal, visibleHosts } from "../../model/access/principal.ts";
-import { msg } from "../../model/message.ts";
+import { msg, safe } from "../../model/message.ts";
 
 /**
  * Why this host may not know all VMs yet, or undefined if it does.
@@ -26,8 +26,8 @@ export function unlessUnsure(error: unknown, unsure: Unsure, principal: Principa
   if (!isNotFound(error)) return error;
   const reason = unsure(principal);
   if (reason === undefined) return error;
-  const message = msg`${
-    errorDetail(error)
-  }, as far as this host knows; but ${reason}. Try again, or use another host`;
+  const message = msg`${errorDetail(error)}, as far as this host knows; but ${
+    safe(reason)
+  }. Try again, or use another host`;
   return new VirtxError("inventory_incomplete", message, { cause: error, retryAfterS: RETRY_S });
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
-import { msg } from "../../model/message.ts";
+import { msg, safe } from "../../model/message.ts";
 import { errnoCode } from "../../posix/errno.ts";
 import { type BackupPlace, MANIFEST, type StoredBackup } from "./layout.ts";
 
@@ -9,7 +9,7 @@ const DAMAGE_ERRNOS: readonly (string | undefined)[] = ["ENOENT", "EIO", "EFBIG"
 
 export function damageOf(backup: BackupPlace, file: string): VirtxError {
   const why = file === MANIFEST ? msg`is damaged` : msg`is damaged (checksum mismatch)`;
-  return new VirtxError("conflict", msg`${file} of backup ${backup.name} ${why}`);
+  return new VirtxError("conflict", msg`${safe(file)} of backup ${backup.name} ${why}`);
 }
 
 export function requireUndamaged(backup: StoredBackup, file: string): void {

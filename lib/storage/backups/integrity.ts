@@ -2,7 +2,7 @@
 import { logFailure, logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Backup } from "../../model/storage/backup.ts";
 import { VirtxError } from "../../model/error.ts";
-import { msg } from "../../model/message.ts";
+import { mention, msg } from "../../model/message.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { mapConcurrently } from "../../std/concurrently.ts";
 import { PARALLEL_READS } from "./backup_history.ts";
@@ -168,7 +168,7 @@ export class BackupIntegrity {
     if (await this.#o.catalog.wasFolded(backup)) {
       return new VirtxError(
         "conflict",
-        msg`older backups were folded into ${backup.name} meanwhile; try again`,
+        msg`older backups were folded into ${mention.value(backup.name)} meanwhile; try again`,
       );
     }
     this.#o.log.warn("a backup is damaged", { vm: backup.vm, backup: backup.name, file: name });

@@ -20,7 +20,7 @@ import { backedUpState } from "./machine_state.ts";
 import type { Predecessor } from "../associations/succession.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type MessageLike, msg } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
 
 interface Options {
   readonly storage: Pick<Storage, "backups" | "states" | "tpm" | "trash" | "variables">;
@@ -100,7 +100,9 @@ export async function fittedToLibvirt(
   { name }: Vmdef,
 ): Promise<RestorePlan> {
   const { xml, refusal, warning } = await hypervisor.schema.fit(plan.newXml);
-  if (refusal) throw new VirtxError("conflict", msg`Cannot restore VM "${name}" on this host: ${refusal}`);
+  if (refusal) {
+    throw new VirtxError("conflict", msg`Cannot restore VM "${name}" on this host: ${safe(refusal)}`);
+  }
   return { ...plan, newXml: xml, warnings: warning ? [...plan.warnings, warning] : plan.warnings };
 }
 

@@ -161,7 +161,9 @@ async function requireRetained(
     if ((await storage.trash.list()).every(({ id }) => id !== entry)) continue;
     throw new VirtxError(
       "conflict",
-      msg`disk "${path}" went to the trash with its last snapshot; run [virtx trash restore ${entry}]
+      msg`disk "${path}" went to the trash with its last snapshot; run [virtx trash restore ${
+        mention.value(entry)
+      }]
         first`,
     );
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { doubtAboutNets } from "../../model/definition/same_devices.ts";
 import { type FieldIssue, fieldIssue, safeIssues, VirtxError } from "../../model/error.ts";
-import { msg } from "../../model/message.ts";
+import { msg, safe } from "../../model/message.ts";
 import { newNameProblem, validateVmdef } from "../../model/definition/validate.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "../../model/definition/second_vm.ts";
@@ -34,6 +34,6 @@ export function requireValidClone(def: Vmdef, original: Vmdef): void {
 
 function unclearNets({ nets }: Vmdef, old: Vmdef): readonly FieldIssue[] {
   const { entries = [], devices = [] } = doubtAboutNets(old.nets, nets) ?? {};
-  const message = msg`must say which NIC stays: ${devices.map(({ mac }) => mac).join(" or ")}`;
+  const message = msg`must say which NIC stays: ${safe(devices.map(({ mac }) => mac).join(" or "))}`;
   return entries.map((net) => (fieldIssue(`nets[${nets.indexOf(net)}].mac`, message)));
 }

@@ -19,7 +19,7 @@ import { delay } from "../../std/delay.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type MessageLike, msg, safe } from "../../model/message.ts";
+import { messageAt, type MessageLike, msg, safe } from "../../model/message.ts";
 import type { RecordedOperation } from "../../model/operation.ts";
 import { allDisks, type VmBootOptions, type VmShutdownOptions } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -111,7 +111,9 @@ export class Guests {
     const blamed = await blamingUnmountedPool(error, storage.pools, cannot);
     if (blamed !== error || !(error instanceof VirtxError) || error.kind !== "refused") return blamed;
     const [tooLarge] = startCheck.totalMemory(showDomain(uuid, xml).def);
-    return tooLarge ? VirtxError.wrap(error, msg`${cannot}, probably because ${tooLarge.message}`) : error;
+    return tooLarge
+      ? VirtxError.wrap(error, msg`${cannot}, probably because ${messageAt(tooLarge, "message")}`)
+      : error;
   }
 
   /**

@@ -8,7 +8,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type ErrorCode, type FieldIssue, fieldIssue, VirtxError } from "../../model/error.ts";
-import { joinedMessages, msg, safe } from "../../model/message.ts";
+import { joinedMessages, mention, msg, safe } from "../../model/message.ts";
 import type { VmBootOptions } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -133,10 +133,13 @@ async function resumptionOf(
 ): Promise<Resumption | undefined> {
   const { snapshot, once } = options;
   if (snapshot === undefined) return undefined;
-  return await onStorage(msg`Cannot ${vms.what(domain.uuid, "resume")} from "${snapshot}"`, () => {
-    if (once !== undefined) throw new VirtxError("invalid", msg`it would not boot from ${safe(once)}`);
-    return continuing(domain, options, how);
-  });
+  return await onStorage(
+    msg`Cannot ${vms.what(domain.uuid, "resume")} from "${mention.value(snapshot)}"`,
+    () => {
+      if (once !== undefined) throw new VirtxError("invalid", msg`it would not boot from ${safe(once)}`);
+      return continuing(domain, options, how);
+    },
+  );
 }
 
 /** What boots the guest from another device, if that is asked for. */

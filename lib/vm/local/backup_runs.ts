@@ -46,7 +46,7 @@ export class BackupRuns {
   /** The same for work that can go ahead while disks are streamed. */
   readonly requireNoneButStreams = (vm: string, what: MessageLike): void => {
     const run = this.#runs.get(vm);
-    refuseFor(run, msg`Cannot ${what}: it is being ${run?.done}`);
+    refuseFor(run, msg`Cannot ${what}: it is being ${safe(run?.done ?? "")}`);
   };
 
   /** @param work has to end soon when its signal aborts. The reason of that is the error to throw */

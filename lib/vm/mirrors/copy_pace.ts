@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { joined, mention, type Message, msg } from "../../model/message.ts";
+import { joined, mention, type Message, msg, safe } from "../../model/message.ts";
 import { operandFor } from "../../model/operand.ts";
 
 /** How long a copy must have made no headway before that is reported. */
@@ -96,7 +96,9 @@ export function describeLag(
   const iops = Math.max(1, Math.floor(allowed / CHUNK_BYTES));
   const limits = `bandwidth=${bandwidth}MiB,iops=${iops}`;
   const commands = disks.map((path) =>
-    msg`[virtx vm update ${mention.vm(vm.name, vm.uuid)} --disk ${operandFor(path, "PATH")},${limits}]`
+    msg`[virtx vm update ${mention.vm(vm.name, vm.uuid)} --disk ${mention.path(operandFor(path, "PATH"))},${
+      safe(limits)
+    }]`
   );
   const speed = `${(bytesPerSecond / MIB).toFixed(1)} MiB/s`;
   return {

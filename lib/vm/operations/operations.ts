@@ -26,7 +26,7 @@ import {
 import type { OperationState } from "../../wire/operations.ts";
 import { UnsettledChange } from "./unsettled_change.ts";
 import { STREAM_OPERATION } from "../../model/disk_stream.ts";
-import { msg, safe, withFields } from "../../model/message.ts";
+import { messageAt, msg, safe, withFields } from "../../model/message.ts";
 
 /** How long an operation is kept after its end. */
 const KEPT_MS = 24 * 60 * 60 * 1000;
@@ -214,7 +214,7 @@ export class Operations implements Disposable {
         msg`${what}: it stopped half-way, and will be finished or undone soon`,
       );
     }
-    const reason = ended.error ? msg`: ${ended.error.message}` : "";
+    const reason = ended.error ? msg`: ${messageAt(ended.error, "message")}` : "";
     throw new VirtxError(
       "operation_ended",
       msg`${what}: it had already finished (${safe(ended.state)}${reason})`,

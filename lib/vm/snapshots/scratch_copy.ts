@@ -5,7 +5,7 @@ import { plainImageProblem, writtenDisks } from "../../domain_xml/checks/disk_fi
 import { backupXml, type GuestDisk, guestDisks } from "../../domain_xml/copies/backups.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
-import { msg } from "../../model/message.ts";
+import { msg, safe } from "../../model/message.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import type { MeasuredContent } from "../../storage/content.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -40,7 +40,7 @@ export async function planScratchCopy(
     guestDisks(live).filter(({ path }) => paths.includes(path)),
     async (disk) => {
       const problem = plainImageProblem(live, disk.path);
-      if (problem !== undefined) throw new VirtxError("conflict", msg`disk "${disk.path}" ${problem}`);
+      if (problem !== undefined) throw new VirtxError("conflict", msg`disk "${disk.path}" ${safe(problem)}`);
       return { ...disk, bytes: await hypervisor.diskCapacity(uuid, disk.target) };
     },
   );

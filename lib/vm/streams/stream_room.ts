@@ -76,7 +76,7 @@ export class StreamRoom {
     const reason = msg`the copy of "${mention.path(stream.path)}" is paused: it still needs ${
       ceilSize(remainingMiB)
     }, and the
-        last ${floorSize(reserveMiB)} of ${at} are reserved for running guests`;
+        last ${floorSize(reserveMiB)} of ${mention.pool(at)} are reserved for running guests`;
     if (!this.#waitsFor) {
       this.o.log.warn("a disk copy is paused at its pool's reserve", { vm: this.vm, reason: String(reason) });
     }

@@ -2,7 +2,7 @@
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { damagedKeyProblem } from "../../../model/definition/ssh_key.ts";
 import { type ErrorKind, fieldIssue } from "../../../model/error.ts";
-import { msg } from "../../../model/message.ts";
+import { msg, safe } from "../../../model/message.ts";
 import { ADDRESS_SOURCES, type AgentTask } from "../../../model/guest.ts";
 import { textProblem } from "../../../model/rules.ts";
 import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
@@ -113,7 +113,7 @@ export function addGuestOperations(
       },
       rules: ({ keys, remove }) =>
         keys.flatMap((key) => !remove && damagedKeyProblem(key) || [])
-          .map((problem) => (fieldIssue("keys", msg`must be whole keys: ${problem}`))),
+          .map((problem) => (fieldIssue("keys", msg`must be whole keys: ${safe(problem)}`))),
     },
     answers,
     dryRun: ({ uuid, body }) => vms.check.askAgent(uuid, { kind: "sshkeys", ...body }),

@@ -69,7 +69,7 @@ import { BackupFolds } from "./folds.ts";
 import { Restorability } from "./restorability.ts";
 import type { BackupServices } from "./targets.ts";
 import { diskBudget } from "../../../model/access/quota_error.ts";
-import { msg, safe } from "../../../model/message.ts";
+import { mention, msg, safe } from "../../../model/message.ts";
 import { labelBackup } from "../../../storage/backups/labels.ts";
 
 /**
@@ -589,7 +589,7 @@ export class Backups implements BackupUseCases {
     const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
     const ids = new Map(defined.map(({ path, id }) => [path, id]));
     const { obstacle } = this.folds;
-    if (obstacle && request.compress) control?.warn(msg`it is not compressed, because ${obstacle}`);
+    if (obstacle && request.compress) control?.warn(msg`it is not compressed, because ${safe(obstacle)}`);
     return {
       ...request,
       place,
@@ -616,7 +616,7 @@ export class Backups implements BackupUseCases {
     if (!(await this.#o.store.outOfSight([{ pool, isElsewhere }])).includes(pool)) return;
     throw new VirtxError(
       "limit_exceeded",
-      msg`backups under a disk quota need a shared pool, and ${pool} is local`,
+      msg`backups under a disk quota need a shared pool, and ${mention.pool(pool)} is local`,
     );
   }
 
@@ -641,7 +641,7 @@ export class Backups implements BackupUseCases {
     for (const path of paths.filter((path) => isEncrypted(xml, path))) {
       const risk = msg`disk "${path}" is encrypted, but its backup is not`;
       if (!allowsPlainBackups(this.#o.monitor.domain(uuid)?.summary.custom ?? [])) {
-        const accept = msg`[virtx vm update --custom ${BACKUP_PLAIN_FIELD}=yes]`;
+        const accept = msg`[virtx vm update --custom ${safe(BACKUP_PLAIN_FIELD)}=yes]`;
         const choice =
           msg`leave it out (--exclude, or skip-backup=yes on the disk), or accept that for the running
             guest with ${accept}`;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Fault, Health } from "../../../diagnostics/health.ts";
-import { msg } from "../../../model/message.ts";
+import { msg, safe } from "../../../model/message.ts";
 import { filesOutsideBackups } from "../../../domain_xml/unknown_files.ts";
 import { ifReadable } from "../../../domain_xml/xml/if_readable.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
@@ -39,7 +39,7 @@ export class PartialBackups {
       const manifest = await this.#o.latestManifest(domain.uuid);
       const files = manifest?.omittedFiles?.filter(({ path }) => paths.includes(path)) ?? [];
       if (files.length === 0) continue;
-      const reason = msg`its latest backup lacks ${omittedFilesText(files)}`;
+      const reason = msg`its latest backup lacks ${safe(omittedFilesText(files))}`;
       faults.set(domain.uuid, { code: "backup_partial", subject: `vm:${domain.uuid}`, reason });
     }
     this.#reports.replace("backup_partial", faults);

@@ -5,7 +5,7 @@ import { OFF } from "../../../model/cluster/desired_state.ts";
 import { withStrictLimits } from "../../../model/definition/recreation.ts";
 import { newNameProblem, validateVmdef } from "../../../model/definition/validate.ts";
 import { fieldIssue, safeIssues, VirtxError } from "../../../model/error.ts";
-import { msg, safe } from "../../../model/message.ts";
+import { joinedMessages, msg, safe } from "../../../model/message.ts";
 import { type InPlaceChoice, newFileMark, planInPlace } from "../model/restore/in_place.ts";
 import { fittedToHost, type NewVmChoice, planNewVm } from "../model/restore/new_vm.ts";
 import {
@@ -141,7 +141,7 @@ export class Restores {
       const verdict = stops &&
         await this.#o.vms.checkUpdate(uuid, update, precondition, AHEAD);
       if (verdict && !verdict.fits) {
-        const why = verdict.obstacles.map(({ message }) => message).join("; ");
+        const why = joinedMessages(verdict.obstacles);
         throw new VirtxError("conflict", msg`Cannot restore VM "${vmdef.name}": ${why}`);
       }
       return { before: allDisks(vmdef).find(({ backup }) => backup)?.path ?? "" };

@@ -420,7 +420,9 @@ function comparisonProblem(all: readonly Backup[], latest: StoredBackup | undefi
   if (suspect) {
     return {
       ...problem,
-      reason: msg`backups of ${owner} up to ${suspect.name} are suspect: ${suspect.doubt}`,
+      reason: msg`backups of ${owner} up to ${mention.value(suspect.name)} are suspect: ${
+        safe(suspect.doubt ?? "")
+      }`,
     };
   }
   const overdue = latest?.manifest.disks.find(({ uncompared = 0 }) => uncompared > COMPARE_EVERY);

@@ -21,6 +21,7 @@ import {
   messageAt,
   type MessageLike,
   msg,
+  safe,
   type WithFields,
   withFields,
 } from "../../../model/message.ts";
@@ -227,7 +228,7 @@ export class Report {
         report(`HA of VM ${uuid}`, {
           code,
           subject: `vm:${uuid}`,
-          reason: msg`VM "${name}" is ${state}: ${messageAt(vm, "why")}`,
+          reason: msg`VM "${name}" is ${safe(state)}: ${messageAt(vm, "why")}`,
         });
       }
     }

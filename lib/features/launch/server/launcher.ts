@@ -87,7 +87,7 @@ export class Launcher {
       const why = download
         ? msg`${safe(download.title)} is not downloaded yet; ask an administrator to launch it once`
         : msg`there is no network yet; ask an administrator to run
-          [virtx network create ${DEFAULT_NETWORK}]`;
+          [virtx network create ${mention.network(DEFAULT_NETWORK)}]`;
       throw new VirtxError("role_required", msg`Cannot launch VM "${vmdef.name}": ${why}`);
     }
     if (createsNetwork) {

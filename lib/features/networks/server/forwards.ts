@@ -26,7 +26,7 @@ import { type Change, existing, type Rollout } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
 import { EXTRA_ADDRESSES } from "./objects.ts";
 import { mayUseNetwork } from "../../../model/access/network_grant.ts";
-import { allWarnings, type MessageLike, msg, safe } from "../../../model/message.ts";
+import { allWarnings, mention, Message, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 
 /** Each port of a range that maps to other ports is an element in nftables. */
@@ -77,8 +77,8 @@ export class Forwards {
     let forward = wanted;
     const { forwards } = this.o;
     const { name } = forward;
-    const refuse = (code: "invalid" | "conflict" | "duplicate", why: string | false | undefined): void => {
-      if (why) throw new VirtxError(code, msg`Cannot forward ${listenerText(forward)}: ${why}`);
+    const refuse = (code: "invalid" | "conflict" | "duplicate", why: Message | false | undefined): void => {
+      if (why) throw new VirtxError(code, msg`Cannot forward ${safe(listenerText(forward))}: ${why}`);
     };
     const networks = await this.o.networks.all();
     const network = networks.get(forward.network);
@@ -91,17 +91,18 @@ export class Forwards {
       refuse("invalid", this.#whyNoTarget(forward, network, macs));
       forward = this.#withNic(forward, await forwards.of(name), macs);
     }
-    const rival = async (): Promise<string | undefined> => {
+    const rival = async (): Promise<Message | undefined> => {
       const other = (await forwards.all()).values().find((one) =>
         one.name !== name && one.name !== how.replaces && listenersOverlap(one, forward)
       );
-      return other && `port forward "${other.name}" already has ${listenerText(other)}`;
+      // The name stays undeclared, since it may be another team's.
+      return other && msg`port forward "${new Message(other.name)}" already has ${safe(listenerText(other))}`;
     };
     refuse("conflict", await rival());
     const { answers } = await this.rollout.ask({ step: "listeners" }, ServicesSchema);
     refuse("conflict", this.#whyTaken(forward, answers));
     const old = await forwards.change(name, (now) => {
-      refuse("duplicate", now && how.mustBeNew && `port forward "${name}" already exists`);
+      refuse("duplicate", now && how.mustBeNew && msg`port forward "${name}" already exists`);
       if (now) this.#authorize(operator, now, networks);
       return forward;
     }, how);
@@ -183,31 +184,31 @@ export class Forwards {
     { vm, network: name, listen, mac }: Forward,
     network: Network | undefined,
     macs: readonly string[],
-  ): string | undefined {
+  ): Message | undefined {
     const { inventory } = this.o;
-    if (!network) return `there is no network "${name}"`;
-    if (!network.nat) return `network "${name}" is not an overlay with NAT`;
-    if (listen.includes(":") && !network.subnet6) return `network "${name}" has no IPv6 subnet`;
+    if (!network) return msg`there is no network "${name}"`;
+    if (!network.nat) return msg`network "${name}" is not an overlay with NAT`;
+    if (listen.includes(":") && !network.subnet6) return msg`network "${name}" has no IPv6 subnet`;
     const entry = inventory.vm(vm);
-    if (!entry) return `there is no VM ${vm}`;
+    if (!entry) return msg`there is no VM ${vm}`;
     if (macs.some((one) => one === (mac ?? one))) return undefined;
-    return `${entry.name} has no NIC ${mac ? `${mac} ` : ""}on network "${name}"`;
+    return msg`${mention.vm(entry.name, vm)} has no NIC ${safe(mac ? `${mac} ` : "")}on network "${name}"`;
   }
 
   #whyTaken(
     forward: Forward,
     hosts: ReadonlyMap<string, z.output<typeof ServicesSchema>>,
-  ): string | undefined {
+  ): Message | undefined {
     const { inventory, cluster } = this.o;
     const overlaps = (listener: Listener): boolean => listenersOverlap(listener, forward);
     const covers = (addresses: readonly string[]): boolean =>
       isWildcard(forward.listen) || isInAny(forward.listen, addresses);
     const members = [...inventory.hosts()].flatMap(({ uuid }) => cluster.member(uuid)?.peer.address ?? []);
     const reserved = covers(members) && CLUSTER_SERVICES.find(overlaps);
-    if (reserved) return `the hosts need ${listenerText(reserved)} for ${reserved.service}`;
+    if (reserved) return msg`the hosts need ${safe(listenerText(reserved))} for ${safe(reserved.service)}`;
     for (const [host, { listeners, addresses }] of hosts) {
       const taken = covers(addresses) && listeners.find(overlaps);
-      if (taken) return `a service of ${this.rollout.nameOf(host)} uses ${listenerText(taken)}`;
+      if (taken) return msg`a service of ${this.rollout.nameOf(host)} uses ${safe(listenerText(taken))}`;
     }
     return undefined;
   }
@@ -233,30 +234,30 @@ export class Forwards {
       !applied.some(({ rules }) => rules.some((rule) => servicesOverlap(rule, service)))
     );
     if (own.length === 0 || closed.length === 0) return undefined;
-    const rule = msg`${safe(forward.protocol)}:${closed.flatMap(({ ports }) => ports)}`;
+    const rule = msg`${safe(forward.protocol)}:${safe(closed.flatMap(({ ports }) => ports).join())}`;
     return msg`the firewall of ${quoteIfNeeded(vm.name)} drops ${rule}; allow it with
       [virtx firewall update ${own[0]} --in ${rule}]`;
   }
 }
 
-function contradiction(forward: Forward, networks: readonly Network[]): string | undefined {
+function contradiction(forward: Forward, networks: readonly Network[]): Message | undefined {
   const { listen, target_port } = forward;
   const ranges = rangesOf(forward);
-  if (ranges.length > 1 && target_port) return "a list of ports must keep its port numbers";
+  if (ranges.length > 1 && target_port) return msg`a list of ports must keep its port numbers`;
   const repeated = ranges.find((range, at) =>
     ranges.slice(0, at).some((other) => portsOverlap(range, other))
   );
-  if (repeated) return `${repeated} overlaps another entry of the list`;
+  if (repeated) return msg`${safe(repeated)} overlaps another entry of the list`;
   const [ports = ""] = ranges;
   const [first, last] = portRange(targetPorts({ ports, target_port }));
-  if (last > 65_535) return `the guest's ports would end at ${last}`;
+  if (last > 65_535) return msg`the guest's ports would end at ${last}`;
   if (first !== portRange(ports)[0] && last - first >= SHIFTED_PORTS_MAX) {
-    return `a range of more than ${SHIFTED_PORTS_MAX} ports must keep its port numbers`;
+    return msg`a range of more than ${SHIFTED_PORTS_MAX} ports must keep its port numbers`;
   }
   if (isWildcard(listen)) return undefined;
-  if (isInAny(listen, UNUSABLE)) return "loopback, link-local and multicast addresses cannot be forwarded";
+  if (isInAny(listen, UNUSABLE)) return msg`loopback, link-local and multicast addresses cannot be forwarded`;
   const overlay = networks.find((one) =>
     one.driver === "overlay" && isInAny(listen, subnetsOf(one).map(String))
   );
-  return overlay && `that address belongs to network "${overlay.name}"`;
+  return overlay && msg`that address belongs to network "${overlay.name}"`;
 }

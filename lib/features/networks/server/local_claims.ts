@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Subnet } from "../../../model/definition/subnet.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { msg } from "../../../model/message.ts";
+import { msg, safe } from "../../../model/message.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import { fixedIndex, guestIndex } from "../model/addresses.ts";
 import type { Network } from "../schema/networks.ts";
@@ -37,7 +37,7 @@ export class LocalClaims {
       one?.network === nic.network ? [...fixed(one), ...one.guest_ips ?? []] : []
     );
     const shared = fixed(nic).find((ip) => taken.includes(ip));
-    if (shared) throw new VirtxError("invalid", msg`two NICs cannot both have ${shared}`);
+    if (shared) throw new VirtxError("invalid", msg`two NICs cannot both have ${safe(shared)}`);
     for (const ip of extra_ips) fixedIndex(network, ip);
     if (extra_ips.some((ip) => !old?.extra_ips?.includes(ip))) {
       requireUpgraded(this.o, msg`extra addresses`, EXTRA_ADDRESSES);

@@ -89,12 +89,14 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
       nets.find((one) => one.name === net.name && one.firewall?.length);
     const remedy = sibling &&
       msg`run
-        [virtx vm update ${mention.vm(vm.name, vm.uuid)} --net mac=${mac},firewall=${
-        sibling.firewall?.join("+")
+        [virtx vm update ${mention.vm(vm.name, vm.uuid)} --net mac=${safe(mac)},firewall=${
+        safe(sibling.firewall?.join("+") ?? "")
       }]`;
     return described(
       "open",
-      remedy ? msg`is open, although its other NIC on ${network} is filtered; ${remedy}` : "",
+      remedy
+        ? msg`is open, although its other NIC on ${mention.network(network)} is filtered; ${remedy}`
+        : "",
       [],
     );
   });

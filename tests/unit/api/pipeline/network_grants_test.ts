@@ -68,6 +68,7 @@ Deno.test("a team uses what it is granted", async (t) => {
     const { status, text } = await user.send(line, body);
     assert.ok(status >= 400 && status < 500, `${line}: ${status} ${text}`);
     assert.match(text, why, line);
+    assert.doesNotMatch(text, /\(hidden\)|may concern another team/, line);
   };
 
   await t.step("a new VM gets no other bridge, VLAN or group", async () => {

@@ -226,6 +226,31 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
     assert.match((await blue.send(`POST /vms/${own}/runstate/pause`)).text, /azure/, "its own stay");
   });
 
+  await t.step("a refused forward gives its reason, but not the name of another team's", async () => {
+    const refusal = async (more: object) => {
+      const body = { network: "lan", protocol: "tcp", vm: own, ...more };
+      return JSON.parse((await blue.send("POST /port-forwards/mine", body)).text).detail;
+    };
+    await red.does("POST /port-forwards/crimson-web", {
+      network: "lan",
+      protocol: "tcp",
+      ports: "20080",
+      vm: live,
+    });
+    assert.equal(
+      await refusal({ ports: "20080" }),
+      'Cannot forward tcp:20080: port forward "(hidden)" already has tcp:20080',
+    );
+    assert.equal(
+      await refusal({ ports: "20001,20002", target_port: 80 }),
+      "Cannot forward tcp:20001,20002: a list of ports must keep its port numbers",
+    );
+    assert.equal(
+      await refusal({ ports: "20001", mac: "52:54:00:00:00:01" }),
+      'Cannot forward tcp:20001: azure has no NIC 52:54:00:00:00:01 on network "lan"',
+    );
+  });
+
   await t.step("events are about its own VMs, and one that is given away is removed", async () => {
     await using events = await new EventReader(await blue.open("GET /events?types=vm,operation")).opened();
     await red.does(`POST /vms/${running}/runstate/pause`);

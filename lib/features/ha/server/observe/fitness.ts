@@ -16,7 +16,7 @@ import { isSharedDisk } from "../../../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
 import { readStreams } from "../../../../domain_xml/copies/streams.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
-import { mention, type MessageLike, msg } from "../../../../model/message.ts";
+import { mention, type MessageLike, msg, safe } from "../../../../model/message.ts";
 import { networkName } from "../../../../placement/from_inventory.ts";
 
 /**
@@ -67,7 +67,7 @@ export async function unfitness(
       msg`host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or pass --class home)`,
     );
   }
-  for (const what of parsePlatform(xml).bound) reasons.push(msg`it has ${what} (pass --class home)`);
+  for (const what of parsePlatform(xml).bound) reasons.push(msg`it has ${safe(what)} (pass --class home)`);
   return reasons;
 }
 
