@@ -176,7 +176,10 @@ export function isComplete(backup: Backup): boolean {
 export const BACKUP_STATES = ["complete", "partial", "suspect"] as const;
 export type BackupState = typeof BACKUP_STATES[number];
 
-/** Whether an undamaged backup can stand for its VM. A partial one lacks disks, and a suspect one may lack writes. */
+/**
+ * Whether an undamaged backup can stand for its VM. A partial one lacks disks, and a suspect one may lack
+ * writes.
+ */
 export function backupState(backup: Backup): BackupState {
   if (backup.doubt) return "suspect";
   return omittedDisks(backup).length > 0 ? "partial" : "complete";

@@ -190,7 +190,7 @@ export class LabCluster implements AsyncDisposable {
     return daemon?.process.pid !== undefined && !this.#frozen.has(daemon);
   }
 
-  /** A daemon that restarts quickly stays active for the others, who only hear of its new version by gossip. */
+  /** A daemon that restarts quickly stays active for the others, who hear of its new version by gossip. */
   async #versionsAgreed(timeoutMs: number): Promise<void> {
     await until("all hosts to know each other's versions", async () => {
       const views = await Promise.all(this.served.map(async (n) => {

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The shell lines that are recorded of a release on two clusters. Add lines for new commands that need both. */
+/** The shell lines that are recorded of a release on two clusters. Add new commands that need both. */
 import { SMALL } from "./session_lines.ts";
 
 /** Ends a line that runs in the second cluster. */
