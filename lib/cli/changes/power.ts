@@ -124,8 +124,13 @@ async function stopInSteps(ms: number, vm: Named, options: ChangeOptions): Promi
       if (!(error instanceof VirtxError) || error.code !== "wrong_state") throw error;
     });
   if (asked && isOff) return asked;
-  const ended = await carryOut(stopping(vm, 1, options.cluster), waiting);
-  return { ...ended, said: FORCED };
+  try {
+    return { ...await carryOut(stopping(vm, 1, options.cluster), waiting), said: FORCED };
+  } catch (error) {
+    // The guest has shut down since the last look.
+    if (asked && error instanceof VirtxError && error.code === "wrong_state") return asked;
+    throw error;
+  }
 }
 
 /** The force of a shutdown: how many times --force was given, at most twice. */

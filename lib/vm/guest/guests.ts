@@ -43,7 +43,7 @@ import { blamingUnmountedPool } from "./unmounted_pool.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions extends StartPlanOptions {
-  readonly monitor: Pick<HostMonitor, "ioPauses">;
+  readonly monitor: Pick<HostMonitor, "ioPauses" | "refresh">;
   readonly storage: Pick<Storage, "pools" | "seeds" | "tpm" | "variables">;
   readonly work: VmWork;
   readonly settlement: Settlement;
@@ -121,14 +121,20 @@ export class Guests {
    * SIGKILL if needed
    */
   async shutdown(uuid: string, { force }: VmShutdownOptions, mode: Mode = {}): Promise<void> {
-    const { ends, vms } = this.#o;
+    const { ends, vms, monitor } = this.#o;
     if (ends?.of(uuid)?.restarts) {
       if (!mode.isDryRun) await ends.cancelRestart(uuid);
       if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
       // libvirt may hang on the dead guest until the storage is back, and clients wait for it to be off.
       if (mode.isDryRun ? !ends.hasQemu(uuid) : ends.showIfGone(uuid)) return;
     }
-    const stop = () => this.#stop(uuid, force, mode);
+    const stop = () =>
+      this.#stop(uuid, force, mode).catch(async (error) => {
+        // The guest may have ended before its event has arrived. Callers ask the monitor whether it is off.
+        const isOutdated = error instanceof VirtxError && error.code === "wrong_state" && !mode.isDryRun;
+        if (isOutdated) await monitor.refresh(uuid).catch(() => {});
+        throw error;
+      });
     await (ends && !mode.isDryRun ? ends.expecting(uuid, force === 0 ? "stop" : "kill", stop) : stop());
   }
 

@@ -195,10 +195,11 @@ export class WorkflowRun {
       if (force_after === undefined) {
         throw new VirtxError("timeout", msg`${this.#cannot}: ${late}; it stays off if it does so later`);
       }
-      await stop(1);
-      this.#control.warn(
-        msg`${safe(isAsked ? late : "the guest could not be asked")}, so it was stopped by force`,
-      );
+      if (await stop(1)) {
+        this.#control.warn(
+          msg`${safe(isAsked ? late : "the guest could not be asked")}, so it was stopped by force`,
+        );
+      }
     }
     if (!await this.#isOffWithin(FORCED_MS)) {
       throw new VirtxError(

@@ -172,6 +172,25 @@ Deno.test("a guest that ignores the shutdown", async (t) => {
   });
 });
 
+Deno.test("a guest that ends just before it is forced counts as shut down", async () => {
+  await using s = await site();
+  const { monitor } = s.host.host;
+  const running = monitor.domain(s.uuid);
+  const refresh = monitor.refresh.bind(monitor);
+  using _deaf = s.ignoreShutdown();
+  const id = await s.begin("DELETE", "@/runstate/boot", { force_after: 2 });
+  await s.waiting(id);
+  // libvirt's event is late, so the monitor only learns of the end when it asks.
+  using late = replaced(monitor, "domain", () => running);
+  using _asking = replaced(monitor, "refresh", (uuid) => {
+    late[Symbol.dispose]();
+    return refresh(uuid);
+  });
+  await s.hypervisor.destroy(s.uuid, { graceful: true });
+  const { state, error, warning } = await s.ended(id);
+  assert.deepEqual([state, error?.message, warning || undefined], ["completed", undefined, undefined]);
+});
+
 Deno.test("a revert", async (t) => {
   await using s = await site();
   await t.step("names each disk in its dry run", async () => {
