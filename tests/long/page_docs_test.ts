@@ -120,7 +120,7 @@ Deno.test("the manual has a search, a sidebar and page contents", async (t) => {
     const widths = await page.evaluate<number[]>(
       "[...document.querySelectorAll('main img')].map((image) => image.naturalWidth)",
     );
-    assert.deepEqual(widths.map((width) => width > 0), [true, true, true, true, true]);
+    assert.deepEqual(widths.map((width) => width > 0), [true, true, true, true, true, true]);
     await browser.inspect(page, "manual-setups");
   });
 
