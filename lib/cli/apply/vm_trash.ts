@@ -40,7 +40,9 @@ export function entryToRestore(
   if (entry === undefined) {
     if (namesakes.length > 0) {
       const entries = named(namesakes);
-      warn(`vm/${name} gets new disks; the trash has an earlier one (see --restore): ${entries}`);
+      // The provider always implies --no-restore, and has no flags.
+      const hint = site.input.flag("no-restore") ? "" : " (see --restore)";
+      warn(`vm/${name} gets new disks; the trash has an earlier one${hint}: ${entries}`);
     }
     return undefined;
   }
