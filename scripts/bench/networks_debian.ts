@@ -30,7 +30,7 @@ async function throughputRatios(hosts: WiredHosts): Promise<readonly BenchRow[]>
     for (const kind of KINDS) {
       await hosts.apply(n, { ...plans[kind], ports: [port(lan, n + 1, "a", "b")] });
       await hosts.sh(
-        `sed '/^\\(delete \\)\\?table /s/virtxd/${kind}/' /run/h${n}/virtxd-network/rules.nft >>/run/${n}`,
+        `sed '/^add chain /d; /^\\(delete \\)\\?table /s/virtxd/${kind}/' /run/h${n}/virtxd-network/rules.nft >>/run/${n}`,
       );
     }
     await hosts.stopAgent(n);

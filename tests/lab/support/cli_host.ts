@@ -53,8 +53,12 @@ export class CliHost {
    * tell within some seconds.
    */
   async shows(line: string, pattern: RegExp): Promise<void> {
-    const isShown = async () => pattern.test((await this.sh(line)).stdout) || undefined;
-    await until(`${line} to show ${pattern}`, isShown, PATIENCE_MS);
+    let shown = "";
+    const isShown = async () => pattern.test(shown = (await this.sh(line)).stdout) || undefined;
+    await until(`${line} to show ${pattern}`, isShown, PATIENCE_MS).catch((error) => {
+      error.message += `\nIt last showed: ${shown.slice(0, 2_000)}`;
+      throw error;
+    });
   }
 
   /** Logs in at this host as an admin. Returns the shell command that makes virtx use that login. */

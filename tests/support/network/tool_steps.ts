@@ -38,7 +38,8 @@ export async function toolSteps(t: Deno.TestContext, hosts: WiredHosts): Promise
   await wrap(
     "nft",
     `case "$*" in
-      -f*) if rm /run/flush; then /run/real/nft "$@"; exec /run/real/nft flush chain bridge virtxd to-guest; fi;;
+      -f*) if rm /run/flush-first 2>/dev/null; then /run/real/nft flush ruleset; fi
+        if rm /run/flush; then /run/real/nft "$@"; exec /run/real/nft flush chain bridge virtxd to-guest; fi;;
       "list counters"*) if test -e /run/garble; then echo '<counters/>'; exit; fi;;
     esac`,
   );
@@ -47,6 +48,14 @@ export async function toolSteps(t: Deno.TestContext, hosts: WiredHosts): Promise
     await hosts.sh("touch /run/flush");
     await allow("tcp:22");
     await hosts.sh("test ! -e /run/flush");
+    await paths(hosts, "g2 10.77.0.3 22", "!g2 10.77.0.3 80");
+  });
+
+  await t.step("a ruleset that is flushed just before a change is reported as restored", async () => {
+    assert.doesNotMatch(await hosts.sh("cat /run/h1/log"), /restored the nftables rules/);
+    await hosts.sh("touch /run/flush-first");
+    await allow("tcp:21-22");
+    assert.match(await hosts.sh("cat /run/h1/log"), /restored the nftables rules/);
     await paths(hosts, "g2 10.77.0.3 22", "!g2 10.77.0.3 80");
   });
 

@@ -17,6 +17,8 @@ const NFTA_GEN_ID = 1;
 const NFGENMSG_BYTES = 4;
 const NFT = { ...TOOLS.nft, versionArgs: ["--version"] };
 const LOAD_ATTEMPTS = 3;
+/** Fails the transaction if our tables are gone. The rest of it deletes this chain again. */
+const REQUIRE_TABLES = `add chain ${TABLES[0]} presence\n`;
 const BRIDGE_CALLS = "net.bridge.bridge-nf-call-iptables";
 
 /** Our nftables tables. Calls must not overlap. */
@@ -59,9 +61,11 @@ export class Tables implements Disposable {
     const mustLoad = hasDrifted || wanted !== this.#written;
     if (!mustLoad && !isTouched) return;
     const hasTables = plan.networks.length > 0;
-    const generation = mustLoad ? await this.#load(wanted, hasTables) : before;
+    const { generation, wasFlushed } = mustLoad
+      ? await this.#load(wanted, hasTables, !isFirst && !hasDrifted)
+      : { generation: before, wasFlushed: false };
     if (mustLoad) this.loads++;
-    if (hasDrifted) {
+    if (hasDrifted || wasFlushed) {
       this.repairs++;
       this.onRepair("the nftables rules");
     }
@@ -93,13 +97,25 @@ export class Tables implements Disposable {
     this.#netlink[Symbol.dispose]();
   }
 
-  /** Returns the generation that it has made. */
-  async #load(text: string, hasTables: boolean): Promise<number> {
+  /**
+   * Returns the generation that it has made, and whether another program has removed the tables meanwhile.
+   * @param expectsTables whether they were there a moment ago
+   */
+  async #load(
+    text: string,
+    hasTables: boolean,
+    expectsTables: boolean,
+  ): Promise<{ readonly generation: number; readonly wasFlushed: boolean }> {
     // They are gone after a flush.
     const counts = await this.counters().catch(() => this.#earlierCounts);
+    let wasFlushed = false;
     for (let attempt = 1;; attempt++) {
       const generation = this.#generation() + 1;
-      await this.#submit(text);
+      const isGuarded = attempt === 1 ? expectsTables : hasTables;
+      const isLoaded = isGuarded && await works(this.#submit(REQUIRE_TABLES + text));
+      // If the rules themselves are at fault, this throws.
+      if (!isLoaded) await this.#submit(text);
+      wasFlushed ||= isGuarded && !isLoaded;
       this.#earlierCounts = new Map(
         text.matchAll(/^counter (\S+) \{/gm).map(([, name = ""]) => [name, counts.get(name) ?? 0]),
       );
@@ -108,7 +124,7 @@ export class Tables implements Disposable {
       const isUndisturbed = this.#generation() === generation;
       const isListed = !hasTables || TABLES.every((table) => this.#listed.includes(table));
       this.#written = isUndisturbed && isListed ? text : "";
-      if (isUndisturbed || attempt === LOAD_ATTEMPTS) return generation;
+      if (isUndisturbed || attempt === LOAD_ATTEMPTS) return { generation, wasFlushed };
     }
   }
 
@@ -153,7 +169,7 @@ async function listAll(): Promise<string> {
   throw new VirtxError("conflict", await unreadableAnswer(NFT, "the ruleset", text));
 }
 
-function works(run: Promise<string>): Promise<boolean> {
+function works(run: Promise<unknown>): Promise<boolean> {
   return run.then(() => true, () => false);
 }
 
