@@ -69,6 +69,8 @@ export function stopping(
   };
 }
 
+/** How long a guest that has ended may take to show as off. */
+const SHOWS_OFF_MS = 5_000;
 const FORCED = "did not shut down, and was stopped by force";
 
 /** Shuts a VM down, and ends its guest if that is not off in time. */
@@ -127,9 +129,13 @@ async function stopInSteps(ms: number, vm: Named, options: ChangeOptions): Promi
   try {
     return { ...await carryOut(stopping(vm, 1, options.cluster), waiting), said: FORCED };
   } catch (error) {
-    // The guest has shut down since the last look.
-    if (asked && error instanceof VirtxError && error.code === "wrong_state") return asked;
-    throw error;
+    if (!asked || !(error instanceof VirtxError) || error.code !== "wrong_state") throw error;
+    // The guest may have shut down since the last look. A migration is refused with the same code.
+    const signal = AbortSignal.any([options.context.signal, AbortSignal.timeout(SHOWS_OFF_MS)]);
+    await waitForState(options.cluster, vm.uuid, [...OFF, "deleted"], signal).catch(() =>
+      Promise.reject(error)
+    );
+    return asked;
   }
 }
 
