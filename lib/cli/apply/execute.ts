@@ -53,7 +53,9 @@ export async function execute(
       ): Promise<Outcome> => {
         const { step } = vm, before = progress.get(step)?.said ?? "";
         try {
-          const { said, operation } = await work();
+          const { said, operation } = await work().catch((error) =>
+            step.phases[phase]?.recover?.(error, options) ?? Promise.reject(error)
+          );
           const state = PHASES.findLast((one) => step.phases[one]) === phase ? "completed" : "cancelled";
           progress.set(step, { state, said: before ? `${before}; ${said}` : said });
           if (state === "completed") finished++;

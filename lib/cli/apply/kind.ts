@@ -81,6 +81,8 @@ export interface Action {
   (options: ChangeOptions): Promise<Outcome>;
   /** The same as one request, so that the server can run the whole phase. */
   readonly change?: () => BatchedChange;
+  /** Turns a failure into a success if the goal has been reached since the plan. @throws the error if not */
+  readonly recover?: (error: unknown, options: ChangeOptions) => Promise<Outcome>;
 }
 
 /** An object that another one refers to. */

@@ -17,6 +17,7 @@ import { once } from "../../std/once.ts";
 import { allWarnings, carryOut, type Change, type ChangeOptions } from "../changes/change.ts";
 import { placed, startSomewhere } from "../changes/host_choice.ts";
 import type { Outcome } from "../changes/outcome.ts";
+import { requireOvertaken } from "../changes/overtaken.ts";
 import { starting, stopping, stoppingWithin, stopWithin } from "../changes/power.ts";
 import { trashOf } from "../changes/update.ts";
 import { definitionTree } from "../definition/print.ts";
@@ -48,7 +49,7 @@ export function openVms(site: Site): OpenKind {
       patienceMs === undefined ? stopping(vm, 0, cluster) : stoppingWithin(patienceMs, vm);
     const act: Action = (options) =>
       patienceMs === undefined ? carryOut(change(), options) : stopWithin(patienceMs, vm, options);
-    return Object.assign(act, { change });
+    return Object.assign(act, { change, recover: alreadyIn(OFF, () => vm, "already stopped") });
   };
   // A token for certain hosts has to ask for each VM.
   const protectedVms = once(async () =>
@@ -164,6 +165,7 @@ export function openVms(site: Site): OpenKind {
           : carryOut(request(), options));
       phases.start = Object.assign(start, {
         change: () => listed ? placed(request(), directory.hostName) : request(),
+        recover: alreadyIn([Runstate.running], vm, "already running"),
       });
     }
 
@@ -263,6 +265,14 @@ export function openVms(site: Site): OpenKind {
       stepAtRemote(name, site) ?? await unlessAway(name, "update", () => plan(name, fields)),
     owners,
     planDeletion: (name) => unlessAway(name, "delete", () => planDeletion(name)),
+  };
+}
+
+/** @param vm is called late, since a new VM has no UUID during the plan */
+function alreadyIn(goal: readonly Runstate[], vm: () => Named, said: string): NonNullable<Action["recover"]> {
+  return async (error, options) => {
+    await requireOvertaken(error, vm(), goal, options);
+    return { vm: vm(), said, operation: undefined, state: "completed" };
   };
 }
 

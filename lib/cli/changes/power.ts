@@ -9,6 +9,7 @@ import type { StopOptions, VmBootOptions, VmShutdownOptions } from "../../model/
 import type { Input } from "../core/input.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import type { Outcome } from "./outcome.ts";
+import { requireOvertaken } from "./overtaken.ts";
 import { tryWorkflow } from "./workflow.ts";
 import { durationOf } from "../output/units.ts";
 
@@ -69,8 +70,6 @@ export function stopping(
   };
 }
 
-/** How long a guest that has ended may take to show as off. */
-const SHOWS_OFF_MS = 5_000;
 const FORCED = "did not shut down, and was stopped by force";
 
 /** Shuts a VM down, and ends its guest if that is not off in time. */
@@ -129,12 +128,8 @@ async function stopInSteps(ms: number, vm: Named, options: ChangeOptions): Promi
   try {
     return { ...await carryOut(stopping(vm, 1, options.cluster), waiting), said: FORCED };
   } catch (error) {
-    if (!asked || !(error instanceof VirtxError) || error.code !== "wrong_state") throw error;
-    // The guest may have shut down since the last look. A migration is refused with the same code.
-    const signal = AbortSignal.any([options.context.signal, AbortSignal.timeout(SHOWS_OFF_MS)]);
-    await waitForState(options.cluster, vm.uuid, [...OFF, "deleted"], signal).catch(() =>
-      Promise.reject(error)
-    );
+    if (!asked) throw error;
+    await requireOvertaken(error, vm, [...OFF, "deleted"], options);
     return asked;
   }
 }

@@ -55,8 +55,10 @@ export async function runStep(
 ): Promise<void> {
   const options = { ...session.options, cluster };
   for (const phase of PHASES) {
-    const action = step.phases[phase];
-    if (action === undefined) continue;
+    const planned = step.phases[phase];
+    if (planned === undefined) continue;
+    const action = (options: ChangeOptions): Promise<unknown> =>
+      planned(options).catch((error) => planned.recover?.(error, options) ?? Promise.reject(error));
     if (phase === "stop" && !site.input.flag("force-after")) await withinShutdownLimit(action, options);
     else if (step.kind === "vm" && step.action === "create" && (phase === "claim" || phase === "create")) {
       await session.placement.run(() => action(options), { signal: session.signal });
