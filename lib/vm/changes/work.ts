@@ -63,7 +63,7 @@ export class VmWork implements AsyncDisposable {
     uuid: string,
     verb: string,
     task: () => Promise<T>,
-    options: Pick<TurnOptions, "signal" | "isDryRun"> = {},
+    options: Pick<TurnOptions, "signal" | "isDryRun" | "isDeferrable"> = {},
   ): Promise<T> {
     const run = options.isDryRun ? task : this.editing(uuid, task);
     return await this.exclusively(uuid, verb, async () => {

@@ -11,7 +11,11 @@ interface Turn {
   readonly vm: string;
   /** Whether it works on the running guest, so that a forced power-off makes it pointless. */
   readonly onGuest: boolean;
-  readonly isDryRun: boolean;
+  /** See {@link TurnOptions.isDeferrable}. Also true of a dry run. */
+  readonly isDeferrable: boolean;
+  /** Whether a backup job or snapshot job asks for it. */
+  readonly isScheduled: boolean;
+  hasBegun: boolean;
   readonly giveUp: AbortController;
   /** A forced power-off of the guest; resolves if it succeeds. */
   cutOffBy: Promise<void> | undefined;
@@ -31,6 +35,8 @@ export interface TurnOptions {
   readonly onGuest?: boolean | undefined;
   /** No operation gives way to a dry run. */
   readonly isDryRun?: boolean | undefined;
+  /** Nor to work that comes so often that a long operation would never end. */
+  readonly isDeferrable?: boolean | undefined;
   /** Ends the wait for the turn. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -58,11 +64,19 @@ export class VmTurns {
   async run<T>(
     vm: string,
     task: () => Promise<T>,
-    { what, onGuest = false, isDryRun = false, signal }: TurnOptions,
+    { what, onGuest = false, isDryRun = false, isDeferrable = false, signal }: TurnOptions,
   ): Promise<T> {
     const giveUp = new AbortController();
-    const turn: Turn = { vm, onGuest, isDryRun, giveUp, cutOffBy: undefined };
     const request = currentRequest();
+    const turn: Turn = {
+      vm,
+      onGuest,
+      isDeferrable: isDeferrable || isDryRun,
+      isScheduled: request === undefined && currentOperation()?.isScheduled === true,
+      hasBegun: false,
+      giveUp,
+      cutOffBy: undefined,
+    };
     const isPatient = request?.waitsIfBusy && !request.isDryRun;
     const operationSignal = signal ?? (isPatient ? currentOperation()?.signal : undefined);
     const timer = setInterval(() => {
@@ -72,12 +86,11 @@ export class VmTurns {
     const leave = () => giveUp.abort(operationSignal?.reason);
     operationSignal?.addEventListener("abort", leave);
     this.#turns.add(turn);
-    let begun = false;
     const ahead = this.#holders.get(vm);
     if (ahead) notify(operationSignal, { waitsFor: `another operation (${String(ahead.what)})` });
     try {
       return await this.#locks.run(vm, async () => {
-        begun = true;
+        turn.hasBegun = true;
         notify(operationSignal, { waitsFor: undefined });
         clearInterval(timer);
         this.#holders.set(vm, { what, since: performance.now(), isBackground: request === undefined });
@@ -93,7 +106,7 @@ export class VmTurns {
           cause: error,
         });
       }
-      throw begun ? error : VirtxError.wrap(error, msg`Cannot ${what}`);
+      throw turn.hasBegun ? error : VirtxError.wrap(error, msg`Cannot ${what}`);
     } finally {
       clearInterval(timer);
       operationSignal?.removeEventListener("abort", leave);
@@ -101,9 +114,11 @@ export class VmTurns {
     }
   }
 
-  /** Whether an operation waits for the one that is running on a VM. */
-  isAwaited(vm: string): boolean {
-    return [...this.#turns].filter((turn) => turn.vm === vm && !turn.isDryRun).length > 1;
+  /** Whether an operation waits to which the one that is running on a VM should give way. */
+  isAwaited(vm: string, { ignoresScheduled = false }: { readonly ignoresScheduled?: boolean } = {}): boolean {
+    return this.#turns.values().some((turn) =>
+      turn.vm === vm && !turn.hasBegun && !turn.isDeferrable && !(ignoresScheduled && turn.isScheduled)
+    );
   }
 
   /**

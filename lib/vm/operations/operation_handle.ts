@@ -79,6 +79,8 @@ export class OperationHandle implements WorkflowControl {
   undone: VirtxError | undefined;
   /** See {@link OperationControl.stoppedEarly}. */
   hasStoppedEarly: boolean = false;
+  /** Whether a job's schedule has begun it. */
+  isScheduled: boolean = false;
 
   constructor(readonly checkpoint: WorkflowControl["checkpoint"] = () => Promise.resolve()) {
     onNotice(this.signal, (notice) => {

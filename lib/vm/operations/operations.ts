@@ -279,6 +279,7 @@ export class Operations implements Disposable {
       this.#entries.set(operation.id, reached);
       await this.#write(reached);
     });
+    course.isScheduled = operation.by === "schedule";
     const done = this.#execute(kept, course, work);
     done.catch(() => {}); // whether it fails is kept, even if nobody awaits it
     const entry: Entry = { ...kept, running: { course, done } };

@@ -378,7 +378,7 @@ export class Snapshots implements SnapshotUseCases {
         const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
         await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
       }
-      await this.#tidy(vm, ALL);
+      await this.#tidy(vm, ALL, undefined, { isRepeated: true });
     });
   }
 
@@ -424,11 +424,21 @@ export class Snapshots implements SnapshotUseCases {
     }, { signal, isDryRun });
   }
 
-  /** A merge gives way to any other operation on the VM, and is begun again later. */
-  async #tidy(vm: LayeredVm, kinds: typeof ALL, control?: OperationControl): Promise<Tidying> {
+  /**
+   * A merge gives way to other operations on the VM, and starts over later. Then it no longer gives way to
+   * scheduled ones, or it would never end if it takes longer than their interval.
+   */
+  async #tidy(
+    vm: LayeredVm,
+    kinds: typeof ALL,
+    control?: OperationControl,
+    { isRepeated = false }: { readonly isRepeated?: boolean } = {},
+  ): Promise<Tidying> {
     const { work, turns } = this.#o;
     const awaited = new AbortController();
-    using _watch = regularly(LOOK_MS, () => (work.isClosing || turns.isAwaited(vm.uuid)) && awaited.abort());
+    const mustGiveWay = (): boolean =>
+      work.isClosing || turns.isAwaited(vm.uuid, { ignoresScheduled: isRepeated });
+    using _watch = regularly(LOOK_MS, () => mustGiveWay() && awaited.abort());
     try {
       const signal = alsoAbortedBy(control?.signal, awaited.signal);
       const tidying = new Tidying(this.#o, vm, signal, control);

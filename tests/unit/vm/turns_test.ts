@@ -96,3 +96,19 @@ Deno.test("an operation that waits for its turn names the one ahead", async () =
   }, { what: "export" });
   assert.equal(await next, undefined);
 });
+
+Deno.test("a running operation gives way to no dry run or deferrable work, and may ignore jobs", async () => {
+  const { turns, end, holding } = taken(10_000);
+  const wait = (options = {}) => turns.run(VM, () => Promise.resolve(), { what: "wait", ...options });
+  const isAwaited = () => [turns.isAwaited(VM), turns.isAwaited(VM, { ignoresScheduled: true })];
+  const waiting = [wait({ isDryRun: true }), wait({ isDeferrable: true })];
+  assert.deepEqual(isAwaited(), [false, false]);
+  const job = Object.assign(new OperationHandle(), { isScheduled: true });
+  waiting.push(job.carryOut(wait));
+  assert.deepEqual(isAwaited(), [true, false]);
+  waiting.push(wait());
+  assert.deepEqual(isAwaited(), [true, true]);
+  assert.equal(turns.isAwaited("another VM"), false);
+  end();
+  await Promise.all([holding, ...waiting]);
+});

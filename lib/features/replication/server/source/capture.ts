@@ -94,6 +94,8 @@ export interface CaptureRequest {
   readonly knownStamp: string | undefined;
   /** Whether the guest's memory is sent too, so that its disks need not be complete without it. */
   readonly isSuspended?: boolean | undefined;
+  /** Whether the cycle runs at its interval, and not because somebody waits for it. */
+  readonly isScheduled: boolean;
   /** Called before whole disks are compared. May throw to put that off. */
   readonly beforeComparison: () => void;
   /** Gets the open files. */
@@ -110,14 +112,24 @@ export interface ReadableVm {
   readonly epoch: string;
 }
 
+/** Runs a step of a cycle under the VM's lock. A scheduled cycle lets a merge or a sparsify end first. */
+export function whileLocked<T>(
+  { work }: Site,
+  { vm, signal, isScheduled }: Pick<CaptureRequest, "vm" | "signal" | "isScheduled">,
+  task: () => Promise<T>,
+): Promise<T> {
+  return work.onStorage(vm, VERB, task, { signal, isDeferrable: isScheduled });
+}
+
 /** Runs a task under the VM's lock, if this host may read its disks and they are still these. */
 export async function whileReadable<T>(
   site: Site,
-  { vm, disks, signal }: Pick<CaptureRequest, "vm" | "disks" | "signal">,
+  request: Pick<CaptureRequest, "vm" | "disks" | "signal" | "isScheduled">,
   task: (readable: ReadableVm) => Promise<T>,
 ): Promise<T> {
-  const { vms, work, runs, holders } = site;
-  return await work.onStorage(vm, VERB, async () => {
+  const { vms, runs, holders } = site;
+  const { vm, disks } = request;
+  return await whileLocked(site, request, async () => {
     runs.requireNone(vm, vms.what(vm, VERB));
     const { runstate } = await vms.require(vm, VERB, [Runstate.running, Runstate.paused, ...OFF]);
     const run = await guestRun(site, vm);
@@ -127,7 +139,7 @@ export async function whileReadable<T>(
     }
     await endStaging(site, vm);
     return await task({ runstate, run, epoch: run ?? await stampOf(site, disks) });
-  }, { signal });
+  });
 }
 
 export async function capture(site: Site, request: CaptureRequest): Promise<Capture> {

@@ -26,6 +26,8 @@ export interface CycleOptions {
   readonly verify?: VerifyStep | undefined;
   /** See CaptureRequest. */
   readonly isSuspended?: boolean | undefined;
+  /** See CaptureRequest. */
+  readonly isScheduled: boolean;
   readonly onVerification: (state: Verification) => void;
   readonly onScanned: TransferOptions["onProgress"];
   readonly beforeComparison: () => void;
@@ -54,7 +56,7 @@ export async function runCycle(
   record: Replication,
   options: CycleOptions,
 ): Promise<CycleResult> {
-  const { signal, previous, keep, verify, isSuspended } = options;
+  const { signal, previous, keep, verify, isSuspended, isScheduled } = options;
   const { onVerification, onScanned, beforeComparison, onProgress, onWritten } = options;
   const { hypervisor, vms, clock, fault } = site;
   const { vm, generation, settings } = record;
@@ -92,7 +94,15 @@ export async function runCycle(
     onProgress,
     onWritten,
   });
-  const verifying = new Verifying(site, { vm, disks, transfer, signal, onVerification, onScanned });
+  const verifying = new Verifying(site, {
+    vm,
+    disks,
+    transfer,
+    signal,
+    isScheduled,
+    onVerification,
+    onScanned,
+  });
   await verifying.begin(begun, verify, settings.every);
   const partial = begun.disks.filter(({ isPartial }) => isPartial).map(({ key }) => key);
   const isAsLeft = begun.point === previous?.point &&
@@ -109,6 +119,7 @@ export async function runCycle(
       partial,
       knownStamp,
       isSuspended,
+      isScheduled,
       beforeComparison,
       held,
       signal,

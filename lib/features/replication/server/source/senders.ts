@@ -200,6 +200,7 @@ export class Senders {
     const began = performance.now();
     const everyMs = 1_000 * record.settings.every;
     const signal = AbortSignal.any([site.work.closing, ...cancelled ? [cancelled] : []]);
+    const isScheduled = cancelled !== undefined && cancelled === state.scheduled?.signal;
     try {
       await this.#sweep();
       if (!state.isQueued) state.activity = "sending changes";
@@ -208,14 +209,14 @@ export class Senders {
         keep,
         verify,
         isSuspended,
+        isScheduled,
         previous: state.last,
         onVerification: (verification) => state.verification = verification,
         onScanned(done, total) {
           state.activity = `verifying, ${Math.floor(100 * done / total)}%`;
           control?.follow(() => ({ done: toMiB(done), total: toMiB(total), rate: 0, timeleft: 0 }));
         },
-        beforeComparison: () =>
-          this.#beginComparison(state, cancelled !== undefined && cancelled === state.scheduled?.signal),
+        beforeComparison: () => this.#beginComparison(state, isScheduled),
         onWritten(bytes) {
           state.sentTotal += bytes;
           // A first copy may go on for days after one failure.

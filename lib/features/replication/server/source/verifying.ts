@@ -25,7 +25,7 @@ import { type Begun, Done } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { readTracking, UNTRACKED, writeTracking } from "../common/tracking.ts";
 import type { OpenImage } from "../../../../storage/nbd/images.ts";
-import { type CaptureRequest, type DiskChanges, whileReadable } from "./capture.ts";
+import { type CaptureRequest, type DiskChanges, whileLocked, whileReadable } from "./capture.ts";
 import { Scan } from "./scan.ts";
 import type { Transfer } from "./transfer.ts";
 
@@ -35,7 +35,7 @@ export type VerifyStep = "restart" | "resume";
 /** A scan delays its cycle by half an interval or by this, so the replica of a huge disk is never late. */
 const SCAN_MIN_MS = 60_000;
 
-interface VerifyingOptions extends Pick<CaptureRequest, "vm" | "disks" | "signal"> {
+interface VerifyingOptions extends Pick<CaptureRequest, "vm" | "disks" | "signal" | "isScheduled"> {
   readonly transfer: Transfer;
   /** Gets the state as the VM's mark has it. */
   readonly onVerification: (state: Verification) => void;
@@ -114,10 +114,10 @@ export class Verifying {
   }
 
   async save(verification: Verification): Promise<void> {
-    const { work, hypervisor } = this.#site;
+    const { hypervisor } = this.#site;
     const { vm, onVerification } = this.#o;
     if (isSameData(given({ ...verification }), given({ ...this.#state }))) return;
-    await work.onStorage(vm, "replicate", async () => {
+    await whileLocked(this.#site, this.#o, async () => {
       const tracking = readTracking(await hypervisor.definition(vm)) ?? UNTRACKED;
       await writeTracking(this.#site, vm, { ...tracking, verification });
     });
