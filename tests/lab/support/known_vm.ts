@@ -89,7 +89,16 @@ export class KnownVm {
       io("flush");
       return blocks;
     });
-    await this.desk.host.exec(["virsh", "-q", lines.join(";")]);
+    try {
+      await this.desk.host.exec(["virsh", "-q", lines.join(";")]);
+    } catch (error) {
+      // If the QEMU has ended, only these logs say why, and they go with the lab.
+      const { stdout } = await this.desk.sh(
+        `tail -n 10 /var/log/libvirt/qemu/${this.uuid}.log /var/log/libvirt/libvirtd.log`,
+      );
+      const daemonLog = this.desk.cluster.daemon(this.at).process.output.slice(-3_000);
+      throw new Error(`Cannot write to ${this.name}:\n${stdout}${daemonLog}`, { cause: error });
+    }
   }
 
   /** Adds 1 MiB to the disk at this position. */
