@@ -166,6 +166,8 @@ export class Cluster implements Disposable {
     });
     const onLaterEpoch = (epoch: number) => renewal.exceed(epoch);
 
+    // The monitor has read this host before, and samples it again only later.
+    if (inventory.host(self)) inventory.confirm(self, clock());
     this.#held.use(inventory.watch({
       host: (uuid) => {
         if (uuid === self) inventory.confirm(self, clock());
