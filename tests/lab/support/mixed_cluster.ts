@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { MigrationState, Runstate } from "../../../lib/model/enums.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { versionBefore } from "../../long/support/version_before.ts";
+import { isSince } from "../../support/releases/recordings.ts";
 import { PATTERNS } from "../../support/releases/stored_state.ts";
 import { diskAt } from "../../support/shared_storage.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
@@ -109,7 +110,7 @@ export async function sharesCluster(t: Deno.TestContext, release: string, commit
     async () => {
       const team = "virtx team create green --max-vms 1";
       const user = "virtx user invite ada --role operator";
-      for (const line of [team, user]) {
+      for (const line of isSince(release, "0.6.0") ? [] : [team, user]) {
         assert.match(
           (await one.sh(line)).stderr,
           /virt2.* upgrade|upgrade.*virt2/,
