@@ -34,6 +34,11 @@ export async function lives(
   const vm = await there.json<string>("POST", "/vms", { vmdef: vmdef(name), host: cluster.uuid(on) });
   const traveller = new Traveller(cluster, vm);
   await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS); // the version before learns of it by gossip alone
+  // What virsh has removed comes back from the registry. This precedes the migrations: until gossip has
+  // withdrawn the source's claim, a host would hand the file back to it, where 0.1.0 does not look.
+  await cluster.host(on).exec(["virsh", "undefine", vm]);
+  await there.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(on) });
+  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
   const { def } = await there.json<{ def: Vmdef }>("GET", `/vms/${vm}`);
   const more = { ...def, memory: { ...def.memory, total: 192 } };
   await there.json("PUT", `/vms/${vm}`, { vmdef: more, deletestorage: false });
@@ -43,10 +48,6 @@ export async function lives(
   await here.json("POST", `/vms/${vm}/runstate/boot`);
   await here.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   await arrives(traveller, on, by, COLD);
-  // What virsh has removed comes back from the registry, which the version before changes a moment later.
-  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
-  await cluster.host(on).exec(["virsh", "undefine", vm]);
-  await there.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(on) });
   await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
   await there.json("DELETE", `/vms/${vm}`, { deletestorage: true });
   assert.equal(await exists(cluster, `/vms/ds/${name}.qcow2`), false);
