@@ -99,6 +99,7 @@ Deno.test("an operation that waits for its turn names the one ahead", async () =
 
 Deno.test("a running operation gives way to no dry run or deferrable work, and may ignore jobs", async () => {
   const { turns, end, holding } = taken(10_000);
+  await new Promise((resolve) => setTimeout(resolve)); // the first operation begins
   const wait = (options = {}) => turns.run(VM, () => Promise.resolve(), { what: "wait", ...options });
   const isAwaited = () => [turns.isAwaited(VM), turns.isAwaited(VM, { ignoresScheduled: true })];
   const waiting = [wait({ isDryRun: true }), wait({ isDeferrable: true })];
