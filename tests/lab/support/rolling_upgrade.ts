@@ -34,11 +34,12 @@ export async function lives(
   const vm = await there.json<string>("POST", "/vms", { vmdef: vmdef(name), host: cluster.uuid(on) });
   const traveller = new Traveller(cluster, vm);
   await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS); // the version before learns of it by gossip alone
-  // What virsh has removed comes back from the registry. This precedes the migrations: until gossip has
-  // withdrawn the source's claim, a host would hand the file back to it, where 0.1.0 does not look.
-  await cluster.host(on).exec(["virsh", "undefine", vm]);
-  await there.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(on) });
-  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
+  const undefineAndRegister = async (): Promise<void> => {
+    await cluster.host(on).exec(["virsh", "undefine", vm]);
+    await there.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(on) });
+    await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
+  };
+  await undefineAndRegister();
   const { def } = await there.json<{ def: Vmdef }>("GET", `/vms/${vm}`);
   const more = { ...def, memory: { ...def.memory, total: 192 } };
   await there.json("PUT", `/vms/${vm}`, { vmdef: more, deletestorage: false });
@@ -49,6 +50,10 @@ export async function lives(
   await here.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   await arrives(traveller, on, by, COLD);
   await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
+  // Until gossip has withdrawn the source's claim, a host hands the file of an undefined VM back to it.
+  // 0.1.0 does not look for it there.
+  const { info } = await here.json<{ info: { version: string } }>("GET", "/openapi.json");
+  if (!info.version.startsWith("0.1.")) await undefineAndRegister();
   await there.json("DELETE", `/vms/${vm}`, { deletestorage: true });
   assert.equal(await exists(cluster, `/vms/ds/${name}.qcow2`), false);
   // The disk is nobody's, so that another VM may have it at once.
