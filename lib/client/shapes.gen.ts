@@ -264,7 +264,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   NotifyTargetObjectListAnswer: { items: "NotifyTargetObjectListAnswerItem[]" },
   NotifyTargetObjectListAnswerItem: { name: "string", spec: "unknown{}" },
   NotifyTargetTested: { sender: "string" },
-  OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string", cluster: "string?", host: "string?", own: "boolean?", state: "string?" },
+  OffsiteBackup: { vm: "string", vmname: "string", name: "string", taken: "number", job: "string", size: "number", snapshot: "string", cluster: "string?", host: "string?", own: "boolean?", state: "string?", lacks: "string[]?" },
   OffsiteBackupList: { items: "OffsiteBackup[]", asof: "number?" },
   Oidc: { issuer: "string", keys: "string", client: "string", claim: "string", roles: "OidcRoles", groups: "OidcGroup[]?" },
   OidcClient: { issuer: "string", client: "string", claim: "string?", confidential: "boolean?" },

@@ -4,9 +4,9 @@ import {
   type Backup,
   BACKUP_NOTE_MAX,
   FOLDED_CHAIN_MAX,
-  omittedDisks,
   STATE_FILES,
 } from "../../model/storage/backup.ts";
+import { judgeBackup } from "../../model/storage/backup_verdict.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
@@ -98,7 +98,7 @@ export class BackupChains {
       const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
       const note = new TextDecoder().decode(await this.#readMarker(backup, NOTE, 4 * BACKUP_NOTE_MAX));
       const { omittedFiles } = backup.manifest;
-      const lacksDisks = vmdef !== undefined && omittedDisks({ vmdef: def, disks }).length > 0;
+      const lacksDisks = vmdef !== undefined && judgeBackup({ vmdef: def, disks }).omitted.length > 0;
       return {
         vm,
         name,

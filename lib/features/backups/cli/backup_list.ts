@@ -6,14 +6,14 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { type Directory, directoryOf } from "../../../client/directory.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { type Backup, usedMiB } from "../../../model/storage/backup.ts";
 import {
-  type Backup,
-  omittedDisks,
-  omittedPaths,
+  isRestorable,
+  isTrusted,
+  judgeBackup,
+  latestThat,
   partialText,
-  skippedDisks,
-  usedMiB,
-} from "../../../model/storage/backup.ts";
+} from "../../../model/storage/backup_verdict.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -110,11 +110,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       description: backup.description ?? "",
       doubt: backup.doubt ?? null,
       pulled: backup.pulled ? { ...backup.pulled, arrived: instantOrNull(backup.pulled.arrived) } : null,
-      omitted: omittedDisks(backup),
-      partial: omittedPaths(backup).length > 0,
+      omitted: judgeBackup(backup).omitted,
+      partial: judgeBackup(backup).missing.length > 0,
       omitted_files: backup.omitted_files ?? [],
       checksums: backup.checksums ?? false,
-      skipped: skippedDisks(backup),
+      skipped: judgeBackup(backup).skipped,
       verified: instantOrNull(backup.verified ?? 0),
       test: backup.test ? { ...backup.test, time: instantOrNull(backup.test.time) } : null,
       vmdef: definitionTree(backup.vmdef),
@@ -137,7 +137,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     }
   }
   for (const { name, backups } of tells ? owners : []) {
-    const latest = backups.findLast(({ flaw }) => flaw === "");
+    const latest = latestThat(backups, isRestorable);
     const lack = latest && partialText(latest, backups);
     if (lack) context.err.line(sanitize(`The latest backup of ${name} is ${lack}.`));
   }
@@ -197,8 +197,8 @@ function labelsOf(backup: Backup): string {
 }
 
 function kindOf(backup: Backup): string {
-  if (backup.flaw !== "") return "damaged";
-  if (backup.doubt) return "suspect";
+  const { state, missing } = judgeBackup(backup);
+  if (!isTrusted(state)) return state;
   const kind = backup.disks.some(({ parent }) => parent !== "") ? "incremental" : "full";
-  return omittedPaths(backup).length === 0 ? kind : kind === "full" ? "partial" : "partial, incremental";
+  return missing.length === 0 ? kind : kind === "full" ? "partial" : "partial, incremental";
 }

@@ -6,7 +6,7 @@ import { requestFor } from "../../../client/routes.ts";
 import type { OffsiteBackup } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
-import { isDeficient } from "../model/offsite_state.ts";
+import { offsiteState } from "../model/offsite_state.ts";
 import { countByWriter, isWrittenBy, latestOffsite, writerText } from "../model/offsite_writers.ts";
 import { asOfIn } from "./backup_flags.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
@@ -19,6 +19,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { amount, counted, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { exactOwner, type Owner, ownerLabels, ownersOf, refuseFormerName } from "../client/owner_names.ts";
+import { isGood } from "../../../model/storage/backup_verdict.ts";
 
 /** A host without restic's cache downloads every snapshot's record. */
 const timeoutMs = 900_000;
@@ -78,8 +79,8 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
       const others = `later backups of ${name} are not this cluster's (${countByWriter(later)})`;
       context.err.line(sanitize(`Warning: ${others}; --writer chooses those.`));
     }
-    if (isDeficient(latest)) {
-      const better = group.findLast((one) => !isDeficient(one) && one.cluster === cluster);
+    if (!isGood(offsiteState(latest))) {
+      const better = group.findLast((one) => isGood(offsiteState(one)) && one.cluster === cluster);
       const hint = better ? `; --backup ${better.name} chooses the latest one that is not` : "";
       context.err.line(sanitize(`Warning: backup ${latest.name} of ${name} is ${latest.state}${hint}.`));
     }

@@ -13,6 +13,7 @@ import { restoreAsNewVm } from "./restore_new_vm.ts";
 import { restoreInPlace } from "./restore_in_place.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
+import { isGood, isTrusted, judgeBackup, latestThat } from "../../../model/storage/backup_verdict.ts";
 import { originalWarning } from "../model/vault.ts";
 import { bandwidthIn } from "./backup_flags.ts";
 
@@ -22,8 +23,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const directory = await directoryOf(cluster);
   const names = [input.argument("backup")];
   const { vm, exists, backups } = await backupsOf(cluster, input.required("vm"), { names }, directory);
-  const backup = chooseIntactBackup(backups, vm, input.argument("backup") ?? lastGoodPull(context, backups));
   const isCopy = input.string("name") !== undefined;
+  const needsAllDisks = (isCopy || !exists) && !input.flag("disk") && !input.flag("exclude");
+  const wanted = input.argument("backup") ?? lastGoodPull(context, backups, needsAllDisks);
+  const backup = chooseIntactBackup(backups, vm, wanted);
   const source = isCopy ? undefined : backup.pulled?.source;
   if (source !== undefined && !input.flag("dry-run")) {
     const question = `This backup was pulled into a vault, and ${
@@ -76,11 +79,20 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await restoreInPlace(restore, vm);
 }
 
-/** After an attack, the latest backups in a vault are the attacker's. Undefined if the latest will do. */
-function lastGoodPull({ err }: Context, backups: readonly Backup[]): string | undefined {
+/**
+ * After an attack, the latest backups in a vault are the attacker's. Undefined if the latest will do.
+ * @param needsAllDisks otherwise the VM keeps the disks that a partial backup lacks, or the user chooses them
+ */
+function lastGoodPull(
+  { err }: Context,
+  backups: readonly Backup[],
+  needsAllDisks: boolean,
+): string | undefined {
   const latest = backups.at(-1);
-  const good = backups.findLast(({ doubt, flaw }) => !doubt && flaw === "");
-  if (!latest?.pulled || !latest.doubt || good === undefined) return undefined;
-  err.line(sanitize(`warning: ${latest.doubt}, so backup ${good.name} is restored`));
-  return good.name;
+  const chosen = latestThat(backups, needsAllDisks ? isGood : isTrusted, isTrusted);
+  if (!latest?.pulled || chosen === undefined || chosen === latest) return undefined;
+  const { reason, omitted } = judgeBackup(latest);
+  const why = reason || `backup ${latest.name} lacks ${omitted.join(" and ")}`;
+  err.line(sanitize(`warning: ${why}, so backup ${chosen.name} is restored`));
+  return chosen.name;
 }

@@ -3,14 +3,15 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { ASIDE_MS } from "../../../client/optional.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { age, instant } from "../../../cli/output/human.ts";
-import { type Backup, omittedDisks, partialText, skippedDisks } from "../../../model/storage/backup.ts";
+import type { Backup } from "../../../model/storage/backup.ts";
+import { isRestorable, judgeBackup, latestThat, partialText } from "../../../model/storage/backup_verdict.ts";
 import type { ExtraDetails } from "../../../cli/core/extra_details.ts";
 import { readList } from "../client/backup_lists.ts";
 
 /** A VM's last backup, for `vm get`. */
 export async function backupDetails(cluster: Cluster, uuid: string, now: number): Promise<ExtraDetails> {
   const { items, unknown } = await backupsIfKnown(cluster, uuid);
-  const backup = items.findLast(({ flaw }) => flaw === "");
+  const backup = latestThat(items, isRestorable);
   return {
     record: {
       lastbackup: backup
@@ -18,7 +19,7 @@ export async function backupDetails(cluster: Cluster, uuid: string, now: number)
           name: backup.name,
           taken: instant(backup.taken),
           pool: backup.pool,
-          omitted: omittedDisks(backup),
+          omitted: judgeBackup(backup).omitted,
           omitted_files: backup.omitted_files ?? [],
         }
         : null,
@@ -32,12 +33,12 @@ function lastBackup(backups: readonly Backup[], now: number, unknown?: string): 
   if (unknown !== undefined) {
     return backups.length === 0 ? `unknown: ${unknown}` : `${lastBackup(backups, now)}; but ${unknown}`;
   }
-  const good = backups.findLast(({ flaw }) => flaw === "");
+  const good = latestThat(backups, isRestorable);
   if (good === undefined) return "all are damaged";
   return [
     `${good.name}, ${age(good.taken, now)} ago`,
     partialText(good, backups),
-    skippedDisks(good).length > 0 && `skips ${skippedDisks(good).join(" and ")}`,
+    judgeBackup(good).skipped.length > 0 && `skips ${judgeBackup(good).skipped.join(" and ")}`,
     good !== backups.at(-1) && "later ones are damaged",
   ].filter(Boolean).join("; ");
 }

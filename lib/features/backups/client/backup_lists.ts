@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupList } from "../../../model/api.gen.ts";
 import { isHung, isInvalid } from "../../../model/error.ts";
-import { type Backup, isComplete } from "../../../model/storage/backup.ts";
+import type { Backup } from "../../../model/storage/backup.ts";
+import { isGood, judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import type { Named } from "../../../client/resolve.ts";
 import type { QueryOf } from "../../../client/routes.ts";
@@ -24,7 +25,7 @@ export interface BackupFilter {
   readonly former?: boolean | undefined;
   /** Whether the names that the server remembers will do for that. Never for a VM that is acted on. */
   readonly cached?: boolean | undefined;
-  /** With `uuid`: this backup is enough if it is complete. Without a name, the latest. */
+  /** With `uuid`: this backup is enough if it is good. Without a name, the latest. */
   readonly only?: { readonly name?: string | undefined } | undefined;
   /**
    * Whether a list without the failing pools will do. Otherwise these are an error. It is also shown a list
@@ -78,7 +79,9 @@ export async function readList(
   try {
     const one = only && await ask(only.name === undefined ? { limit: 1 } : { name: only.name });
     const hasNone = only?.name === undefined && one?.next === undefined;
-    if (one && (one.items.length > 0 ? one.items.every(isComplete) : hasNone)) return one;
+    if (
+      one && (one.items.length > 0 ? one.items.every((item) => isGood(judgeBackup(item).state)) : hasNone)
+    ) return one;
     const pages: BackupList[] = [];
     do pages.unshift(await ask({ deleted, vmname, former, cached, limit, cursor: pages[0]?.next })); while (
       pages[0]?.next !== undefined

@@ -1,6 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extents } from "../../../model/api.gen.ts";
-import { type Backup, latestComplete, requireIntact } from "../../../model/storage/backup.ts";
+import type { Backup } from "../../../model/storage/backup.ts";
+import {
+  isGood,
+  isRestorable,
+  isTrusted,
+  latestThat,
+  requireIntact,
+} from "../../../model/storage/backup_verdict.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { BackedUpVm } from "./backup_owners.ts";
 import type { Cluster } from "../../../client/cluster.ts";
@@ -24,7 +31,7 @@ export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: s
 /** Names a VM whose name another VM has now, and the command that restores it beside that one. */
 export function earlierVmText(owner: Owner<Backup>, backup?: Backup): string {
   const { uuid, name, formerName, backups } = owner;
-  const chosen = backup ?? latestComplete(backups) ?? backups.findLast(({ flaw }) => flaw === "") ??
+  const chosen = backup ?? latestThat(backups, isGood, isTrusted, isRestorable) ??
     backups.at(-1);
   const copy = `${name.replace(/[^\w.-]+/g, "-")}-${uuid.slice(0, 8)}`;
   const who = formerName === undefined ? `"${name}" is ${uuid}` : `"${formerName}" is now called "${name}"`;

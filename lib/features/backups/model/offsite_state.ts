@@ -1,7 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+/** The verdict on a backup as an off-site target records it at the upload. */
 import type { OffsiteBackup } from "../../../model/api.gen.ts";
+import type { BackupState, Verdict } from "../../../model/storage/backup_verdict.ts";
 
-/** Whether an off-site backup is known to be partial or suspect. */
-export function isDeficient({ state }: Pick<OffsiteBackup, "state">): boolean {
-  return state !== undefined && state !== "complete";
+/** Damaged backups are not uploaded. Skipped disks leave a backup `complete` here, and are in its `lacks`. */
+export const OFFSITE_STATES = ["complete", "partial", "suspect"] as const;
+
+type Recorded = Pick<OffsiteBackup, "state" | "lacks">;
+
+export function recordedVerdict({ state, missing, skipped }: Verdict): Recorded {
+  return {
+    state: state === "skipped" ? "complete" : state === "damaged" ? "suspect" : state,
+    lacks: [...missing, ...skipped],
+  };
+}
+
+/** Retention has to count a backup without a recorded state as good, or that would never expire. */
+export function offsiteState({ state }: Recorded): BackupState {
+  return state ?? "complete";
 }

@@ -2,12 +2,13 @@
 import { invalidRequest } from "../../../http/body.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
-import { BACKUP_NAME, BACKUP_STATES } from "../../../model/storage/backup.ts";
+import { BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { fieldIssue } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
+import { OFFSITE_STATES } from "../model/offsite_state.ts";
 import type { BackupObjects } from "../server/objects.ts";
 import type { Offsite } from "../server/offsite.ts";
 import { StoredTargetSchema, TargetLoginSchema, TargetSettingsSchema } from "../schema/targets.ts";
@@ -66,9 +67,12 @@ const BackupsSchema = z.object({
       cluster: text("The ID of the cluster that wrote it; empty if an older version did").optional(),
       host: text("The name of the host that wrote it, or empty").optional(),
       own: flag("Whether this cluster wrote or adopted it. It deletes no others").optional(),
-      state: z.enum(BACKUP_STATES).optional().openapi({
+      state: z.enum(OFFSITE_STATES).optional().openapi({
         description:
           "At its upload: partial lacks disks, and suspect may lack writes. Missing if an older version wrote it",
+      }),
+      lacks: z.array(text("A path")).optional().openapi({
+        description: "The disks and files of the VM that it lacks, also by skip_backup. Missing up to 0.6",
       }),
     }).openapi("OffsiteBackup"),
   ),

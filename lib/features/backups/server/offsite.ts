@@ -3,12 +3,14 @@ import { basename } from "node:path/posix";
 import * as z from "zod";
 import type { Health } from "../../../diagnostics/health.ts";
 import type { BackupTransfer, OffsiteBackup } from "../../../model/api.gen.ts";
-import { type Backup, BACKUP_NAME, backupState } from "../../../model/storage/backup.ts";
+import { type Backup, BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { isAhead } from "../../../model/storage/backup_order.ts";
+import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { orFailure, VirtxError } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../../model/paths.ts";
+import { recordedVerdict } from "../model/offsite_state.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
@@ -319,7 +321,7 @@ export class Offsite {
       job,
       taken,
       size: sizeOf(links.map((one) => one.manifest)),
-      state: backupState(backup),
+      ...recordedVerdict(judgeBackup(backup)),
       ...origin,
     });
     const files = [

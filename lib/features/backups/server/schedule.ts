@@ -8,12 +8,12 @@ import {
   type BackupRule,
   COMPARE_EVERY,
   DRILL_DEADLINE_S,
-  expiredBackups,
-  unretainedBackups,
 } from "../../../model/storage/backup.ts";
 import { drillFailure } from "../../../model/storage/drill.ts";
 import { errorDetail } from "../../../model/error.ts";
 import { type Keep, keepTotal } from "../../../model/storage/retention.ts";
+import { isGood, isRestorable, isTrusted, latestThat } from "../../../model/storage/backup_verdict.ts";
+import { expiredBackups, unretainedBackups } from "../../../model/storage/backup_retention.ts";
 import { mention, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
 import type { HeldSlot, WorkSlots } from "../../../registry/work_slots.ts";
 import { Deferrals, RETRY_MS } from "../../../scheduler/jobs/deferrals.ts";
@@ -144,7 +144,8 @@ export class BackupSchedule {
     const { store, clock } = this.#o;
     await this.#runDue("drill", rules, async (vm, { everyMs }) => {
       const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
-      const latest = all.findLast(({ flaw }) => flaw === ""), last = all.findLast(({ test }) => test);
+      const latest = latestThat(all, isGood, isTrusted, isRestorable);
+      const last = all.findLast(({ test }) => test);
       if (latest === undefined) return now + Math.min(everyMs, RETRY_MS);
       if (last?.test && Math.abs(now - last.test.time) < everyMs) {
         if (last.test.passed) return Math.min(now, last.test.time) + everyMs;
@@ -289,7 +290,7 @@ export class BackupSchedule {
     if (requested && plan.run && plan.run.requested !== requested) plan.due = Math.min(plan.due, requested);
     const newest = own.at(-1);
     plan.latest = newest && { name: newest.name, taken: newest.manifest.taken };
-    plan.good = all.findLast(({ flaw }) => flaw === "")?.taken ?? 0;
+    plan.good = latestThat(all, isRestorable)?.taken ?? 0;
     const id = target ? await (await offsite()).targets.idOf(target) : undefined;
     const isUploaded = ({ uploaded }: StoredBackup): boolean => id === undefined || !!uploaded?.includes(id);
     const latest = sound.findLastIndex(isUploaded);

@@ -5,7 +5,8 @@ import { age, amount, counted, nameList } from "../../../cli/output/human.ts";
 import { CONSISTENCY_WORDS } from "../../../cli/views/consistency.ts";
 import type { Backup, BackupList } from "../../../model/api.gen.ts";
 import { fileName } from "../../../model/definition/new_paths.ts";
-import { omittedPaths, usedMiB } from "../../../model/storage/backup.ts";
+import { usedMiB } from "../../../model/storage/backup.ts";
+import { isRestorable, isTrusted, judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import { ACTIONS, offerOf } from "../../../page/actions/actions.tsx";
 import { ProtectionNote } from "../../../page/actions/protection_note.tsx";
 import { DELETED, useAbsence } from "../../../page/live/absences.ts";
@@ -59,18 +60,18 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
   return (backup) => {
     const isSuspect = isKnownIsolated || isIsolated(backup.vm);
     const host = cluster.vms.get(backup.vm)?.host;
-    const isRestorable = host === undefined
+    const fitsInPlace = host === undefined
       ? absence(backup.vm) === DELETED
       : cluster.answers(host) && !isProtected;
     const may = cluster.mayRestore(backup.vm, backup.vmdef);
-    const isSound = may && backup.flaw === "";
+    const isSound = may && isRestorable(judgeBackup(backup).state);
     const mayBrowse = isSound && (cluster.link.user?.scope?.file_restore || "admin");
     return [
-      { label: "Restore", may: isSound && isRestorable, isMinor: isSuspect, run: () => restore(backup) },
+      { label: "Restore", may: isSound && fitsInPlace, isMinor: isSuspect, run: () => restore(backup) },
       {
         label: "Restore as new",
         may: isSound,
-        isMinor: isRestorable || isSuspect,
+        isMinor: fitsInPlace || isSuspect,
         run: () => restoreAsNew(backup),
       },
       {
@@ -130,7 +131,10 @@ function BackupsByVm(): JSX.Element {
         [
           "State",
           ({ latest }) => (
-            <>{stateOf(latest)} {omittedPaths(latest).length > 0 && <Badge tone="warn" text="partial" />}</>
+            <>
+              {stateOf(latest)}{" "}
+              {judgeBackup(latest).missing.length > 0 && <Badge tone="warn" text="partial" />}
+            </>
           ),
         ],
       ]}
@@ -225,7 +229,9 @@ export function LastBackupTile({ vm: { uuid } }: VmTabProps): JSX.Element {
       value={latest ? `${age(latest.taken, cluster.now)} ago` : value && !isUnknown ? "None" : undefined}
       note={latest && dateText(latest.taken)}
       warning={isUnknown ? "Unknown" : latest &&
-        (isFaulty(latest) ? "It may not restore" : omittedPaths(latest).length > 0 && "It lacks disks")}
+        (isFaulty(latest)
+          ? "It may not restore"
+          : judgeBackup(latest).missing.length > 0 && "It lacks disks")}
     />
   );
 }
@@ -267,7 +273,7 @@ function takenOf(
 }
 
 function kindOf(backup: Backup): JSX.Element {
-  const omitted = omittedPaths(backup);
+  const { missing: omitted, skipped } = judgeBackup(backup);
   const isIncremental = backup.disks.some(({ parent }) => parent);
   return (
     <>
@@ -277,17 +283,20 @@ function kindOf(backup: Backup): JSX.Element {
         ? "Incremental"
         : "Full"}
       {omitted.length > 0 && <span class="hint">Without {omitted.map(fileName).join(", ")}</span>}
+      {skipped.length > 0 && <span class="hint">Skips {skipped.map(fileName).join(", ")}</span>}
       <span class="hint">Guest {CONSISTENCY_WORDS[backup.consistency]}</span>
     </>
   );
 }
 
-function stateOf({ flaw, doubt, test, verified }: Backup): JSX.Element {
-  if (flaw || doubt || test?.passed === false) {
+function stateOf(backup: Backup): JSX.Element {
+  const { test, verified } = backup;
+  const { state, reason } = judgeBackup(backup);
+  if (isFaulty(backup)) {
     return (
       <>
-        <Badge tone="bad" text={flaw ? "damaged" : doubt ? "suspect" : "did not boot"} />
-        <span class="problem">{flaw || doubt || test?.reason}</span>
+        <Badge tone="bad" text={isTrusted(state) ? "did not boot" : state} />
+        <span class="problem">{reason || test?.reason}</span>
       </>
     );
   }

@@ -3,11 +3,12 @@ import type { JSX } from "preact";
 import type { Backup } from "../../../model/api.gen.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { dateText } from "../../../page/parts/dates.ts";
+import { isTrusted, judgeBackup } from "../../../model/storage/backup_verdict.ts";
 
 export const TIMELINE_DAYS = 30;
 
-export function isFaulty({ flaw, doubt, test }: Backup): boolean {
-  return !!(flaw || doubt) || test?.passed === false;
+export function isFaulty(backup: Backup): boolean {
+  return !isTrusted(judgeBackup(backup).state) || backup.test?.passed === false;
 }
 
 /** A mark for each of the last days in the user's time zone, which shows whether it has a sound backup. */

@@ -14,9 +14,10 @@ import { type DiskPairing, pairDisks } from "../../../../model/definition/saved_
 import { Firmware } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
-import { type Backup, isSkipped, omittedDisks, skippedDisks } from "../../../../model/storage/backup.ts";
+import { type Backup, isSkipped } from "../../../../model/storage/backup.ts";
 import { inNetworkPool, supports } from "../../../../model/storage/disk_ref.ts";
 import { isVolume, volumeName } from "../../../../model/storage/volume.ts";
+import { judgeBackup } from "../../../../model/storage/backup_verdict.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
 import {
   type DiskChoice,
@@ -138,7 +139,7 @@ export function uncertainDisks(
 
 /** Also for the disks that the backup has left out: these are not newer than it. */
 function pairingsOf(def: Vmdef, backup: Backup): readonly DiskPairing[] {
-  const omitted = [...omittedDisks(backup), ...skippedDisks(backup)].map((path) => ({ path }));
+  const omitted = [...judgeBackup(backup).omitted, ...judgeBackup(backup).skipped].map((path) => ({ path }));
   return pairDisks({ ...backup, disks: [...backup.disks, ...omitted] }, def);
 }
 

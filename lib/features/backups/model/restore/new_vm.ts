@@ -11,7 +11,7 @@ import {
   withOwnIdentity,
 } from "../../../../model/definition/second_vm.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
-import { skippedDisks } from "../../../../model/storage/backup.ts";
+import { judgeBackup } from "../../../../model/storage/backup_verdict.ts";
 import { type CustomField, isWritten, namedDisks, type Net, type Vmdef } from "../../../../model/vm.ts";
 import {
   type DiskChoice,
@@ -70,7 +70,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     notes: [
       ...partialNotes(source, choice),
       ...doubtNotes(source),
-      ...skippedDisks(backup).map((path) => `${quoteIfNeeded(path)} is left out: it has skip-backup`),
+      ...judgeBackup(backup).skipped.map((path) => `${quoteIfNeeded(path)} is left out: it has skip-backup`),
       ...foreign.map((path) => `${quoteIfNeeded(path)} is left out: it is a file of another cluster`),
       ...whole.notes,
       ...nets.filter(isKeptNet).map(({ name }) =>

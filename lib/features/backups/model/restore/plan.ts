@@ -9,7 +9,8 @@ import { savedDiskId } from "../../../../model/definition/saved_disks.ts";
 import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import { type Backup, omittedPaths, parseBackupId, partialText } from "../../../../model/storage/backup.ts";
+import { type Backup, parseBackupId } from "../../../../model/storage/backup.ts";
+import { judgeBackup, partialText } from "../../../../model/storage/backup_verdict.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
@@ -131,7 +132,7 @@ export function restoredDisk(disk: Disk, backup: Backup, saved: BackupDisk): Dis
 /** Warns of the disks that a backup has left out, unless the user does not want them anyway. */
 export function partialNotes({ backup, backups }: RestoreSource, choice: DiskChoice): readonly string[] {
   const excluded = excludedPaths(backup, choice);
-  if (choice.disks?.length || omittedPaths(backup).every((path) => excluded.includes(path))) return [];
+  if (choice.disks?.length || judgeBackup(backup).missing.every((path) => excluded.includes(path))) return [];
   return [`backup ${backup.name} is ${partialText(backup, backups)}`];
 }
 

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { BACKUP_NAME, BACKUP_STATES } from "../../../../model/storage/backup.ts";
+import { BACKUP_NAME } from "../../../../model/storage/backup.ts";
 import { inOrder } from "../../../../model/storage/backup_order.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import { type Keep, retained } from "../../../../model/storage/retention.ts";
+import { retainedBackups } from "../../../../model/storage/backup_retention.ts";
+import type { Keep } from "../../../../model/storage/retention.ts";
 import { isUuid } from "../../../../model/uuid.ts";
 import { type MessageLike, msg } from "../../../../model/message.ts";
 import { parseIfJson } from "../../../../std/json.ts";
-import { isDeficient } from "../../model/offsite_state.ts";
+import { OFFSITE_STATES, offsiteState } from "../../model/offsite_state.ts";
 import { type Restic, ResticError, unreadable } from "./restic.ts";
 
 const TAG = "virtxd";
@@ -32,7 +33,10 @@ const LabelSchema = z.object({
   /** The `taken` of earlier backups with later names, joined by dots. */
   follows: z.string().default(""),
   /** As at its upload. Older versions leave it out, and a later version's value must not hide the backup. */
-  state: z.enum(BACKUP_STATES).optional().catch(undefined),
+  state: z.enum(OFFSITE_STATES).optional().catch(undefined),
+  /** The paths of the disks and files that it lacks, as JSON. Versions up to 0.6 leave it out. */
+  lacks: z.string().transform((text) => parseIfJson(text)).pipe(z.array(z.string()).readonly()).optional()
+    .catch(undefined),
 });
 type Label = z.infer<typeof LabelSchema>;
 
@@ -55,7 +59,7 @@ export function tagsOf(
 ): readonly string[] {
   const pairs = Object.entries(label).filter(([, value]) => value !== "" && value !== undefined).map((
     [key, value],
-  ) => [key, `${value}`]);
+  ) => [key, Array.isArray(value) ? JSON.stringify(value) : `${value}`]);
   // With these, restic's own "latest" and "forget --group-by host" do what one expects.
   const origin = "taken" in label
     ? ["--host", label.vm, "--time", new Date(label.taken).toISOString().slice(0, 19).replace("T", " ")]
@@ -121,7 +125,6 @@ function refusedDeletion(why: MessageLike): VirtxError {
 
 /**
  * The IDs that a policy drops. It counts for each VM and job, and a backup that was uploaded twice once.
- * Partial and suspect backups expire too, but never take the place of a complete one.
  */
 export function expiredSnapshots(
   backups: readonly BackupSnapshot[],
@@ -130,8 +133,8 @@ export function expiredSnapshots(
 ): readonly string[] {
   return [...Map.groupBy(backups, ({ vm, job }) => `${vm} ${job}`).values()].flatMap((group) => {
     const distinct = [...new Map(group.map((one) => [`${one.name} ${one.taken}`, one])).values()];
-    const complete = distinct.filter((one) => !isDeficient(one));
-    const kept = new Set([...retained(distinct, keep, timezone), ...retained(complete, keep, timezone)]);
-    return group.filter((one) => !kept.has(one)).map(({ snapshot }) => snapshot);
+    const judged = distinct.map((one) => ({ id: one.snapshot, taken: one.taken, state: offsiteState(one) }));
+    const kept = new Set(retainedBackups(judged, keep, timezone).values().map(({ id }) => id));
+    return group.map(({ snapshot }) => snapshot).filter((id) => !kept.has(id));
   });
 }
