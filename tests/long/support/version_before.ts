@@ -10,7 +10,7 @@ const COMMIT = "942f555";
 const CACHE = `${ROOT}/.lab/cache`;
 
 /** The release that shares a cluster with this version in CI. */
-export const PREVIOUS_RELEASE = { version: "0.5.0", commit: "50cb5d88" } as const;
+export const PREVIOUS_RELEASE = { version: "0.6.0", commit: "e482d40f7" } as const;
 
 /**
  * The executable of the version before, built from the history of this checkout; it is kept for the next
