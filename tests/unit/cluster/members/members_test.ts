@@ -2,8 +2,9 @@
 import assert from "node:assert/strict";
 import fc from "fast-check";
 import { pack } from "msgpackr/pack";
-import { CAPABILITIES_MAX } from "../../../../lib/cluster/members/capability_tag.ts";
+import { LISTED_CAPABILITIES_MAX } from "../../../../lib/cluster/members/capability_tag.ts";
 import { CORE_CAPABILITIES } from "../../../../lib/model/cluster/capabilities.ts";
+import { NUMBERED_CAPABILITIES } from "../../../../lib/model/cluster/numbered_capabilities.ts";
 import {
   type HostMember,
   Members,
@@ -237,12 +238,13 @@ function withTags(tags: Readonly<Record<string, string>>): Member {
 function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly string[] = []): string {
   const members = new Members(silentLogger, known);
   members.replace([withTags(tags)]);
-  return [...members.host(A)?.peer.capabilities ?? ["no host"]].join(" ");
+  const names = [...members.host(A)?.peer.capabilities ?? ["no host"]];
+  return names.filter((name) => !NUMBERED_CAPABILITIES.includes(name)).join(" ");
 }
 
 Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
   assert.equal(
-    announcing(["ha"]).caps,
+    announcing(["ha", ...NUMBERED_CAPABILITIES]).caps?.replace(/\.\d{3}/, ""),
     "yyPYDC61YKKmKLMN5IML2njNsQ_98_RXhpOH2CEpBzBZNiTTajpE7hkC2HggNebGinpOXRRdoB0WMnna",
   );
   assert.equal(
@@ -280,17 +282,19 @@ Deno.test("unknown text in the tag gives a host no capability", () => {
 });
 
 Deno.test("the most capabilities fit into Serf's 512 bytes, beside the longest other tags", () => {
-  const length = CAPABILITIES_MAX - CORE_CAPABILITIES.length;
-  const capabilities = Array.from({ length }, (_, at) => `a_capability_with_a_long_name_${at}`);
+  const ofCore = CORE_CAPABILITIES.filter(({ name }) => !NUMBERED_CAPABILITIES.includes(name));
+  const length = LISTED_CAPABILITIES_MAX - ofCore.length;
+  const listed = Array.from({ length }, (_, at) => `a_capability_with_a_long_name_${at}`);
+  const capabilities = [...listed, ...NUMBERED_CAPABILITIES];
   const longest = { apiPort: 65535, hostPort: 65535, isSigner: true, expired: 1e13, version: "v".repeat(50) };
   const tags = ownTags("host", A, { ...longest, capabilities }, B);
   assert.deepEqual(Object.values(TAGS).filter((name) => !(name in tags)), [TAGS.twin]);
   // Serf adds a magic byte, and its MessagePack has no str 8: long strings take one byte more.
   const long = Object.values(tags).filter(({ length }) => length >= 32);
   assert.ok(1 + pack(tags).length + long.length <= 512);
-  assert.equal(capabilitiesIn(tags, capabilities).split(" ").length, CAPABILITIES_MAX);
+  assert.equal(capabilitiesIn(tags, capabilities).split(" ").length, LISTED_CAPABILITIES_MAX);
   const tooMany = { ...longest, capabilities: [...capabilities, "another"] };
-  assert.throws(() => ownTags("host", A, tooMany, B), /64 capabilities, not 65/);
+  assert.throws(() => ownTags("host", A, tooMany, B), /63 capabilities, not 64/);
 });
 
 Deno.test("the former name of a renamed host does not hide its failure", () => {
