@@ -7,7 +7,8 @@ import * as z from "../../wire/zod.ts";
 export const ModernizationSchema = z.object({
   steps: z.array(z.object({
     name: text(
-      "kvm, uefi_variables, balloon, agent_channel, tablet, rng, pci_slots or screen. Later versions have more",
+      "kvm, uefi_variables, balloon, agent_channel, tablet, rng, pci_slots, genid or screen. " +
+        "Later versions have more",
     ),
     what: text("What it does, in words"),
   })).openapi({ description: "None if the VM is up to date" }),

@@ -54,6 +54,7 @@ import {
 } from "../../wire/fields.ts";
 import { HARDWARE } from "./hardware.ts";
 import { END_CAUSES } from "../../model/guest_end.ts";
+import { UNMENTIONED_GENID } from "../../model/definition/generation_id.ts";
 import { withProfile } from "../../model/definition/os_profile.ts";
 import { MessageFieldsSchema } from "../../wire/message_fields.ts";
 
@@ -226,7 +227,10 @@ export const VmdefSchema = z.strictObject({
     "bios is machine type pc, uefi is q35. To change it to bios, an update also needs secure_boot: false",
     Firmware,
   ).optional(),
-  genid: text('Generation id; empty: none; "auto": generated; else a UUID').toLowerCase().optional(),
+  genid: text(
+    'Generation ID; empty: none; "auto": generated; else a UUID. Without this field, a new windows11 VM ' +
+      "gets one, and an update of a Windows VM keeps it",
+  ).toLowerCase().optional(),
   on_io_error: z.enum(IO_ERROR_POLICIES).optional().openapi({
     description:
       "If a disk is full or fails, the guest is paused. When its storage is healthy again: resume (the " +
@@ -411,8 +415,14 @@ export const VmCreateOptionsSchema = z.strictObject({
   start: StartAfterwards,
 }).openapi("VmCreateOptions") satisfies z.ZodType<model.VmCreateOptions>;
 
+/** The default of a new VM would give an existing one another generation ID at each update. */
+function markUnmentionedGenid(vmdef: unknown): unknown {
+  const isTable = typeof vmdef === "object" && vmdef !== null && !Array.isArray(vmdef);
+  return isTable ? { genid: UNMENTIONED_GENID, ...vmdef } : vmdef;
+}
+
 export const VmUpdateOptionsSchema = z.strictObject({
-  vmdef: VmdefSchema,
+  vmdef: z.preprocess(markUnmentionedGenid, VmdefSchema),
   deletestorage: flag("Also delete the storage of managed disks that the new definition no longer has")
     .default(false),
   dropsnapshots: flag("Delete the snapshots that cannot move with a disk, as to or from Ceph").optional(),

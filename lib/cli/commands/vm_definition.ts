@@ -587,7 +587,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "a guest agent channel, a tablet, an RNG, and spare PCI slots. Their VNC console has no port any " +
       "more; see vm screen. Their UEFI variables move from their host to the shared storage, so that " +
       "high availability can restart them elsewhere; for that a VM must be off. " +
-      "All steps take effect, or none.",
+      "Windows gets a generation ID. All steps take effect, or none.",
     arguments: [VMS],
     flags: [DRY_RUN, SELECTOR_FLAG, ...WAIT_FLAGS],
     examples: [

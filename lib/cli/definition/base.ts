@@ -106,6 +106,7 @@ async function presetTree(name: string, library: Library, os: unknown): Promise<
     ...tree,
     // Only a choice may change the firmware of an existing VM.
     ...!flags.firmware && !flags.secureBoot && { firmware: null, secure_boot: null },
+    genid: flags.genid ?? null,
     // The first disk, and a size that the preset lacks, are only those of checkPreset.
     memory: flags.memory ? memory : isTable(memory) ? { ...memory, size: null } : null,
     disks: [...located, ...[disks].flat().slice(1)],
@@ -131,7 +132,12 @@ function baseTree(template: Vmdef): Tree {
   const { name: _, disks = [], ...tree } = definitionTree(template);
   // Without these, a VM's own disk may lie elsewhere, or have grown.
   const open = ({ path: _path, size: _size, ...disk }: Tree): Tree => disk;
-  return { ...tree, disks: [disks].flat().map((disk) => isTable(disk) && disk.image ? open(disk) : disk) };
+  return {
+    ...tree,
+    // A new VM gets it by the profile, and an existing one keeps what it has.
+    ...profileOf(template.os) && { genid: null },
+    disks: [disks].flat().map((disk) => isTable(disk) && disk.image ? open(disk) : disk),
+  };
 }
 
 /** The file's keys replace those of the base, but for the tables and disks that it can amend. */

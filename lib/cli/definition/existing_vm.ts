@@ -2,6 +2,7 @@
 import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { IMAGE_FIELD } from "../../model/storage/image.ts";
 import { isBelow } from "../../model/paths.ts";
+import { impliedGenid } from "../../model/definition/generation_id.ts";
 import { type Identity, wasAdded } from "../../model/definition/identity.ts";
 import { matchDevices, readingOf } from "../../model/definition/readings.ts";
 import { NET_KEYS, netEvidence } from "../../model/definition/same_devices.ts";
@@ -19,6 +20,7 @@ import { withUnrecordedPaths } from "../../model/definition/former_paths.ts";
 /** The flags that decide which devices a file means. */
 interface MatchFlags {
   readonly name?: string | undefined;
+  readonly os?: string | undefined;
   readonly removeDisk?: readonly string[] | undefined;
   readonly removeNet?: readonly string[] | undefined;
   /** The file is the VM's whole definition, which the user has changed in an editor. */
@@ -80,10 +82,13 @@ export class ExistingVm {
     }
     const man = given.man ?? disk.man;
     const prov = given.prov || (man === DiskManagement.managed ? disk.prov : DiskProvisioning.none);
-    const kept = { label: this.#keptLabel(disk), ...given.path === undefined && { device: disk.device } };
+    const kept = {
+      ...this.#unlessMentioned({ label: disk.label }),
+      ...given.path === undefined && { device: disk.device },
+    };
     return {
       ...draft,
-      given: { ...givenOf(kept), ...given, path, man, prov, size: given.size || disk.size },
+      given: { ...kept, ...given, path, man, prov, size: given.size || disk.size },
     };
   }
 
@@ -109,6 +114,19 @@ export class ExistingVm {
       // A description that repeats the name is stored as none.
       ...def.description === def.name && { description: undefined },
     };
+  }
+
+  /** The generation ID if the file has none. */
+  impliedGenid(fileOs: unknown): string {
+    return this.#unlessMentioned({ genid: impliedGenid(this.#flags.os ?? fileOs, this.#old) }).genid ?? "";
+  }
+
+  /**
+   * Settings of the VM or of a device that stay if the file does not mention them, such as those that
+   * `vm modernize` adds. An editor has shown them, so there the user has deleted them.
+   */
+  #unlessMentioned<Settings extends object>(settings: Settings): Partial<Settings> {
+    return this.#flags.isEdit ? {} : givenOf(settings) as Partial<Settings>;
   }
 
   /** Whether --name applies another VM's file to this one, as it does in `vm create`. */
@@ -155,7 +173,7 @@ export class ExistingVm {
   }
 
   /** A file that does not name a device leaves its name alone. In an editor, the user has deleted it. */
-  #keptLabel(device: Identity | undefined, others: readonly Identity[] = []): string | undefined {
+  #keptLabel(device: Identity | undefined, others: readonly Identity[]): string | undefined {
     return this.#flags.isEdit || others.some(({ label }) => label === device?.label)
       ? undefined
       : device?.label;

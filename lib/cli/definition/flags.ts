@@ -133,8 +133,8 @@ export function withProfileFlags(flags: DefinitionFlags): DefinitionFlags {
   const profile = profileOf(flags.os);
   if (profile === undefined) return flags;
   const { cpus = `${profile.cpus}`, memory = `${profile.memoryMiB}MiB`, tpm = true } = flags;
-  const { firmware = "uefi", secureBoot = firmware === "uefi" } = flags;
-  return { ...flags, cpus, memory, tpm, firmware, secureBoot };
+  const { firmware = "uefi", secureBoot = firmware === "uefi", genid = profile.genid } = flags;
+  return { ...flags, cpus, memory, tpm, firmware, secureBoot, genid };
 }
 
 /** The flags for the fields of a definition. */

@@ -21,7 +21,8 @@ import { shownUserData } from "../../model/definition/user_data.ts";
 import { withNeededLimits } from "../../model/definition/recreation.ts";
 
 /**
- * A definition as text, with words and units. Reading it returns the same definition.
+ * A definition as text, with words and units. Reading it returns the same definition, except that a new
+ * windows11 VM gets a generation ID: an export that refused one would undo a later `vm modernize`.
  *
  * @param comments whether to list the other possible words in comments. Only YAML has them.
  */

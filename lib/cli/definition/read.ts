@@ -19,6 +19,7 @@ import { HARDWARE_KEYS, readHardware } from "./hardware.ts";
 import { withImageSizes } from "./image_size.ts";
 import { Names } from "./names.ts";
 import { readNet } from "./nets.ts";
+import { impliedGenid } from "../../model/definition/generation_id.ts";
 import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
 import { withProfileBuses } from "./profile.ts";
 
@@ -160,7 +161,7 @@ class Reader {
       nets: this.#nets(netFields),
       vlanid: table.get("vlan")?.count() ?? 0,
       firmware,
-      genid: table.get("genid")?.text()?.toLowerCase() ?? "",
+      genid: this.#genid(),
       ...readChoices({
         on_io_error: table.get("on_io_error"),
         watchdog: table.get("watchdog"),
@@ -198,6 +199,13 @@ class Reader {
       existing?.notes.add("The VM keeps its firmware; write firmware and secure_boot to change it.");
     }
     return { firmware, secure_boot: secure ?? usual };
+  }
+
+  #genid(): string {
+    const written = this.#table.get("genid")?.text()?.toLowerCase();
+    if (written !== undefined) return written === "none" ? "" : written;
+    const { existing, old } = this.#options;
+    return existing?.impliedGenid(this.#table.get("os")?.value) ?? impliedGenid(this.#os, old);
   }
 
   #cpus(): Vmdef["cpudef"] {

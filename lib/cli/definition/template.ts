@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { asNewFile, inherited, withNewFiles, withOwnIdentity } from "../../model/definition/second_vm.ts";
+import { impliedGenid } from "../../model/definition/generation_id.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Image, IMAGE_FIELD, imagePart } from "../../model/storage/image.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
@@ -16,7 +17,7 @@ export function templateDefinition({ name: template, vmdef }: Image, name: strin
     name: IMAGE_FIELD,
     value: template,
   }];
-  const def = withNewFiles({ ...own, custom }, disks, pool);
+  const def = withNewFiles({ ...own, custom, genid: own.genid || impliedGenid(own.os) }, disks, pool);
   // Another tool may have made its original. Only the name is new.
   return withNeededLimits({ ...def, name: "template" }).relaxed_limits
     ? { ...def, relaxed_limits: true }

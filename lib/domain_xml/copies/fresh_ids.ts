@@ -81,3 +81,10 @@ export function withFreshIds(xml: string, uuid: string, variables: string): stri
   const fresh = document.print();
   return variablesFile(fresh) === undefined ? fresh : withVariablesFile(fresh, variables);
 }
+
+/** Adds a generation ID to a definition that has none. */
+export function withGenid(xml: string, genid: string): string {
+  const document = XmlDocument.parse(xml, "domain");
+  document.root.insertAfter(document.root.child("uuid"), element("genid", {}, genid));
+  return document.print();
+}

@@ -10,9 +10,11 @@ export interface OsProfile {
   readonly cpus: number;
   readonly memoryMiB: number;
   readonly diskMiB: number;
+  /** Not for the installer: see generation_id.ts. */
+  readonly genid: string;
 }
 
-export const WINDOWS_11: OsProfile = { cpus: 2, memoryMiB: 4_096, diskMiB: 65_536 };
+export const WINDOWS_11: OsProfile = { cpus: 2, memoryMiB: 4_096, diskMiB: 65_536, genid: "auto" };
 
 /** `windows` has none, because scripts rely on the hardware that it has always got. */
 export function profileOf(os: unknown): OsProfile | undefined {
@@ -56,6 +58,7 @@ export function withProfile(def: Loose<Vmdef>): Loose<Vmdef> {
     ...!(nodes || sockets || cores || threads) && { cpudef: { ...def.cpudef, cores: profile.cpus } },
     ...def.firmware === undefined &&
       { firmware: Firmware.uefi, secure_boot: def.secure_boot ?? true, tpm: def.tpm ?? true },
+    genid: def.genid ?? profile.genid,
     osdisk: withBus(def.osdisk),
     disks: def.disks?.map(withBus),
     nets: def.nets?.map((net) =>

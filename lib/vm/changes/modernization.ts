@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { XmlDocument } from "../../domain_xml/xml/document.ts";
+import { withGenid } from "../../domain_xml/copies/fresh_ids.ts";
 import { hasPinnedTpm } from "../../domain_xml/copies/left_behind.ts";
 import { machineInXml, withMachine } from "../../domain_xml/machine.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
@@ -42,6 +43,7 @@ const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<St
   useKvm,
   shareVariables,
   addDevices,
+  addGenerationId,
   closeScreens,
   upgradeMachine,
   tune,
@@ -158,6 +160,20 @@ async function tune({ platform }: StepParts, _vm: string, xml: string): Promise<
 /** A saved memory only fits the machine that it was saved from. */
 function hasMemorySnapshots(xml: string): boolean {
   return readTree(xml).snapshots.some(({ consistency }) => consistency === "memory");
+}
+
+async function addGenerationId({ platform }: StepParts, _vm: string, xml: string): Promise<Steps> {
+  const { def } = parseDomainXml(xml);
+  if (!isWindows(def.os) || def.genid !== "") return [];
+  const context = await platform.context(def.firmware);
+  if (context.capabilities?.genid === false) return [];
+  // Chosen here, so that the registry and libvirt get the same one.
+  const genid = crypto.randomUUID();
+  return [{
+    name: "genid",
+    what: "add a generation ID, by which Windows notices a revert or a restore",
+    edit: (xml) => withGenid(xml, genid),
+  }];
 }
 
 function closeScreens(_parts: StepParts, _vm: string, xml: string): Steps {

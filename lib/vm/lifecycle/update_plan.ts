@@ -10,6 +10,7 @@ import type { DefinedDomain } from "../../host/monitor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { changesFirmware } from "../../model/definition/firmware.ts";
 import { forArchitecture } from "../../model/definition/for_architecture.ts";
+import { withImpliedGenid } from "../../model/definition/generation_id.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { type Message, messageAt, type MessageLike, msg, safe } from "../../model/message.ts";
@@ -139,9 +140,10 @@ export async function planUpdate(
   const what = msg`change VM "${old.name}"`;
 
   // The requested definition.
-  requireValidChange(request.vmdef, old);
-  if (!goesBack) requireNone(firmwareObstacles(request.vmdef, old, request.dropsecureboot), what);
-  const userData = await planUserData(storage.tpm, request.vmdef, source.userData ?? userDataIn(xml), {
+  const requested = withImpliedGenid(request.vmdef, old);
+  requireValidChange(requested, old);
+  if (!goesBack) requireNone(firmwareObstacles(requested, old, request.dropsecureboot), what);
+  const userData = await planUserData(storage.tpm, requested, source.userData ?? userDataIn(xml), {
     isDryRun: mode.isDryRun,
     control: collectInto(warnings, "vmdef.user_data"),
   });

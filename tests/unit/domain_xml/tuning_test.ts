@@ -25,6 +25,7 @@ const NIC: Net = { name: "br0", nettype: NetType.bridge, model: NetModel.virtio,
 const DEF: Vmdef = {
   ...SMALL_VMDEF,
   os: "windows",
+  genid: "7d5a0d70-5a3f-4d38-9f6b-0d3f3b6c1f10",
   cpudef: { ...SMALL_VMDEF.cpudef, cores: 8 },
   osdisk: { ...SMALL_VMDEF.osdisk, size: 0 },
   nets: [NIC],

@@ -305,6 +305,23 @@ test("what someone else makes under the same name is never taken", async () => {
   assert.equal(await tofu.must("ls .terraform/virtx"), "");
 });
 
+test("a generation ID from vm modernize is no drift, and outlasts other changes", async () => {
+  await using daemon = await SecuredDaemon.start();
+  const { virtx } = applying(daemon);
+  const tofu = await Workspace.local(daemon.root.at("site"), `unix:${daemon.socket}`);
+  const genid = async () => JSON.parse((await virtx("vm export dc -o json")).stdout).genid;
+  await tofu.write(vm("dc", 'os = "windows"'), "vms.tf");
+  await tofu.apply();
+  await virtx("vm modernize dc");
+  const added = await genid();
+  assert.ok(added);
+  await tofu.assertNoChanges();
+  await virtx("vm update dc --memory 128MiB");
+  assert.doesNotMatch(await tofu.must("tofu plan"), /genid/);
+  assert.deepEqual(await tofu.apply(), ["update virtx_vm.dc"]);
+  assert.equal(await genid(), added);
+});
+
 test("a token's scope holds for OpenTofu", async () => {
   await using daemon = await SecuredDaemon.start();
   const { virtx, names, signIn } = applying(daemon);
