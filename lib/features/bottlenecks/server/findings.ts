@@ -13,6 +13,8 @@ const SLOW_DISK_MS = 50;
 const MIN_IOPS = 0.5;
 const MAJOR_FAULTS_PER_S = 10;
 const GUEST_SWAP_KIB_PER_S = 256;
+/** Windows counts every page that it reads from a disk as swapped in, so that only matters if little is free. */
+const SWAPPING_FROM_USE = 0.8;
 const MEMORY_STALL_PERCENT = 20;
 
 /** The guest's host at that time. */
@@ -133,7 +135,8 @@ function* memoryBottlenecks(rates: GuestRates, limits: GuestLimits, host: HostLo
     yield { kind: "host_memory", message: `Its host is short of memory: ${stall}` };
   }
   const usedMiB = (rates.guestUsedKiB ?? 0) / 1024;
-  if (rates.guestSwapInKiBPerS >= GUEST_SWAP_KIB_PER_S) {
+  const isNearlyFull = usedMiB >= SWAPPING_FROM_USE * limits.memory;
+  if (isNearlyFull && rates.guestSwapInKiBPerS >= GUEST_SWAP_KIB_PER_S) {
     const swapping = `it reads ${rateText(rates.guestSwapInKiBPerS)} from its swap space`;
     yield { kind: "guest_memory", message: `The guest is short of memory: ${swapping}` };
   } else if (isAt(usedMiB, limits.memory)) {

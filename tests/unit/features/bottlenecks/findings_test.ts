@@ -60,7 +60,12 @@ Deno.test("findBottlenecks names each cause, and none for a load within the limi
       { hostSwappedKiB: 2048, majorFaults: 40 },
       "Its host has swapped out 2 MiB of its memory, and reads it back 40 times a second",
     ],
-    [{ guestSwapInKiBPerS: 512 }, "The guest is short of memory: it reads 512 KiB/s from its swap space"],
+    // Windows reports the files that it reads as swapped in.
+    [{ guestSwapInKiBPerS: 50_000 }, ""],
+    [
+      { guestSwapInKiBPerS: 512, guestUsedKiB: 850 * 1024 },
+      "The guest is short of memory: it reads 512 KiB/s from its swap space",
+    ],
   ];
   for (const [rates, expected] of cases) {
     const found = findBottlenecks({ ...IDLE, ...rates }, limitsIn(XML), host);
