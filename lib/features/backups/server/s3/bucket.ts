@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The calls of the S3 API that restic does not make: object versions and Object Lock. */
+import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";
 import {
@@ -139,9 +140,11 @@ export class Bucket implements Disposable {
       const nextId = textOf(page, "NextVersionIdMarker");
       const isStuck = nextKey === markers["key-marker"] && nextId === (markers["version-id-marker"] ?? "");
       if (nextKey === "" || isStuck) throw unreadable("ListObjectVersions");
-      // The next page may have more versions of the last key.
-      carried = byKey.get(nextKey.slice(prefix.length)) ?? [];
-      byKey.delete(nextKey.slice(prefix.length));
+      // The next page may have more versions of the last key. The marker need not be that key: MinIO appends
+      // the state of its listing to it.
+      const lastKey = lastOf([...byKey.keys()]);
+      carried = byKey.get(lastKey) ?? [];
+      byKey.delete(lastKey);
       yield* byKey.values();
       markers = { "key-marker": nextKey, ...nextId !== "" && { "version-id-marker": nextId } };
     }
@@ -225,6 +228,11 @@ function versionOf(entry: XmlElement, prefix: string): ObjectVersion {
     isLatest: textOf(entry, "IsLatest") === "true",
     isMarker: entry.name === "DeleteMarker",
   };
+}
+
+/** S3 orders keys by their bytes. Some servers list a page's versions and its markers apart. */
+function lastOf(keys: readonly string[]): string {
+  return keys.reduce((last, key) => Buffer.compare(Buffer.from(key), Buffer.from(last)) > 0 ? key : last, "");
 }
 
 function xmlIn({ bytes }: OutsideAnswer, rootName: string): XmlElement | undefined {
