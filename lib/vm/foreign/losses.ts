@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Puts into words what a VM loses by its import, whichever source it comes from. */
+import { basename } from "node:path/posix";
 import { DiskBus, enumName } from "../../model/enums.ts";
 import type { MessageLike } from "../../model/message.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { listed } from "../../std/listed.ts";
-import type { ForeignVm } from "./foreign_vm.ts";
+import type { ForeignDisk, ForeignVm } from "./foreign_vm.ts";
 import type { HostDevice, SourceFacts } from "./source_facts.ts";
 
 const KEYS_MAX = 200;
@@ -46,6 +47,13 @@ export function settingWarnings(facts: SourceFacts = {}): string[] {
     facts.isProtected ? SETTING_WARNINGS.deletion_protection : [],
     facts.tags?.length ? SETTING_WARNINGS.tags : [],
   ].flat();
+}
+
+/** Names the disks that backups here will leave out, as those of the source did. */
+export function skipBackupWarnings(disks: readonly ForeignDisk[]): string[] {
+  return disks.filter(({ skip_backup }) => skip_backup).map(({ file = "" }) =>
+    `disk "${basename(file)}" gets skip-backup, so backups leave it out`
+  );
 }
 
 /** A guest often loads only the driver of the controller that it was installed on. */

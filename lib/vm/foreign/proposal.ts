@@ -27,7 +27,7 @@ import { refuse } from "../../storage/formats/slice.ts";
 import type { ImportSource } from "../../storage/images/import_source.ts";
 import { findShortDisks, runningSigns } from "./disk_checks.ts";
 import type { ForeignDisk, ForeignVm } from "./foreign_vm.ts";
-import { bootControllerWarnings, lossesOf, settingWarnings } from "./losses.ts";
+import { bootControllerWarnings, lossesOf, settingWarnings, skipBackupWarnings } from "./losses.ts";
 import { sourceObstacles } from "./obstacles.ts";
 import { readOvf } from "./ovf.ts";
 import { locateVolume, readProxmoxSource } from "./proxmox_source.ts";
@@ -108,6 +108,7 @@ export async function propose(
           ...own?.notes ?? [],
           ...lost,
           ...settingWarnings(vm.facts),
+          ...skipBackupWarnings(vm.disks),
           ...bootControllerWarnings(vm.facts, vmdef),
           ...nics.map(nicWarning),
         ].map(safe),

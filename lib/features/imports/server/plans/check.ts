@@ -73,7 +73,7 @@ export async function checkVm(
       creation,
       method: files.isDownload ? "download" : creation.body.live ? "live" : "copy",
       obstacles: [...ofOriginal, ...creation.obstacles],
-      warnings: [...warnings, ...creation.warnings],
+      warnings: [...new Set([...warnings, ...creation.warnings])],
     };
   }));
   return checked instanceof VirtxError

@@ -11,6 +11,7 @@ import type { Tree } from "../../../../posix/tree.ts";
 import { mapConcurrently } from "../../../../std/concurrently.ts";
 import type { Appliances } from "../../../../storage/images/appliances.ts";
 import type { ForeignVm } from "../../../../vm/foreign/foreign_vm.ts";
+import { skipBackupWarnings } from "../../../../vm/foreign/losses.ts";
 import { sourceObstacles } from "../../../../vm/foreign/obstacles.ts";
 import { importedName, readForeignVm } from "../../../../vm/foreign/proposal.ts";
 import type { VmUseCases } from "../../../../vm/interfaces/use_cases.ts";
@@ -163,6 +164,7 @@ export class DirectorySource implements Source {
         ...vm.facts?.startsAtBoot
           ? ['turn off "Start at boot" in Proxmox, or it may run there and here']
           : [],
+        ...skipBackupWarnings(vm.disks),
       ],
     };
     return { ...found(candidate), facts: vm.facts, sourceObstacles: proposal.obstacles };

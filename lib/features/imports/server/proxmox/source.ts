@@ -4,6 +4,7 @@ import { isInvalid, orFailure, VirtxError } from "../../../../model/error.ts";
 import { mapConcurrently } from "../../../../std/concurrently.ts";
 import { once } from "../../../../std/once.ts";
 import { toMiB } from "../../../../storage/image.ts";
+import { skipBackupWarnings } from "../../../../vm/foreign/losses.ts";
 import { sourceObstacles } from "../../../../vm/foreign/obstacles.ts";
 import { importedName } from "../../../../vm/foreign/proposal.ts";
 import { readProxmox } from "../../../../vm/foreign/proxmox.ts";
@@ -108,6 +109,7 @@ function describe({ vmid, config, hasHa }: ProxmoxGuest, running: boolean, users
       networks: [...new Set(nics.map(networkName))],
       datastores: [...new Set(disks.flatMap(({ datastore }) => datastore ?? []))],
       obstacles: disks.length === 0 ? ["it has no disk"] : [],
+      warnings: skipBackupWarnings(disks),
     };
     const restarts = [
       ...facts.startsAtBoot ? [`turn off "Start at boot" in Proxmox (qm set ${vmid} --onboot 0)`] : [],
