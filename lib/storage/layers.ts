@@ -2,6 +2,8 @@
 import type { Extent } from "../model/api.gen.ts";
 import { ignoring, VirtxError } from "../model/error.ts";
 import { mention, msg } from "../model/message.ts";
+import { isOwnBitmap } from "../model/storage/bitmap_names.ts";
+import { isHostFile } from "../model/storage/disk_ref.ts";
 import { isImageFile } from "../model/storage/image.ts";
 import { isSnapshotFile } from "../model/storage/snapshot.ts";
 import { systemReason } from "../posix/errno.ts";
@@ -20,7 +22,7 @@ import type { Pools } from "./pools.ts";
 import { Qcow2Reader } from "./qcow2_reader.ts";
 import type { QemuImg } from "./qemu_img.ts";
 import { PRIVATE_FILE } from "./work_directories.ts";
-import { isVersion2, QCOW2_HEADER_BYTES } from "./formats/qcow2.ts";
+import { hasDataFile, hasInternalSnapshots, isVersion2, QCOW2_HEADER_BYTES } from "./formats/qcow2.ts";
 import { BitmapReader, readBitmaps, type StoredBitmap } from "./formats/qcow2_bitmaps.ts";
 import type { ExactCopy } from "./drivers/driver.ts";
 
@@ -29,8 +31,6 @@ const TABLES_SHARE = 1 / 4_096;
 const HEADERS_BYTES = 4 << 20;
 
 const SECTOR_BYTES = 512;
-/** The bitmaps of backups and replicas. */
-const OWN_BITMAP = /^virtxd-[\w-]+$/;
 /** How much of a disk one list of changes covers. */
 const CHANGES_WINDOW_BYTES = 2 ** 30;
 
@@ -207,10 +207,22 @@ export class Layers {
     await this.#files.sync(file);
   }
 
-  /** virtxd's dirty bitmaps in a file. QEMU only stores them when it stops writing to it. */
+  /**
+   * virtxd's dirty bitmaps in a file. QEMU only stores them when it stops writing to it.
+   * @param path outside the pools, only a file that its VM reads as qcow2
+   */
   async bitmaps(path: string): Promise<readonly StoredBitmap[]> {
-    if (!path.endsWith(".qcow2")) return [];
-    return (await readBitmaps(this.#files, await this.#at(path))).filter(({ name }) => OWN_BITMAP.test(name));
+    if (!path.endsWith(".qcow2") && !isHostFile(path)) return [];
+    const stored = await readBitmaps(this.#files, await this.#withBitmaps(path));
+    return stored.filter(({ name }) => isOwnBitmap(name));
+  }
+
+  /** The first of these qcow2 files that has internal snapshots. QEMU applies none once it has a bitmap. */
+  async firstWithInternalSnapshots(paths: readonly string[]): Promise<string | undefined> {
+    for (const path of paths) {
+      if (hasInternalSnapshots(await this.read(path, 0, QCOW2_HEADER_BYTES))) return path;
+    }
+    return undefined;
   }
 
   /**
@@ -244,7 +256,11 @@ export class Layers {
    * write.
    */
   async #changeBitmap(path: string, action: "add" | "remove", name: string): Promise<void> {
-    const file = await this.#at(path);
+    const file = await this.#withBitmaps(path);
+    // qemu-img would open whatever file the header names.
+    if (hasDataFile(await this.#files.readStart(file, QCOW2_HEADER_BYTES))) {
+      throw new VirtxError("invalid", msg`"${mention.path(path)}" has an external data file`);
+    }
     const before = await this.#files.lstat(file);
     await this.#o.qemuImg.bitmap(file, action, name);
     // Only its owner may do that where NFS squashes root.
@@ -262,6 +278,18 @@ export class Layers {
   async removeBitmaps(path: string, names: readonly string[]): Promise<void> {
     for (const { name } of await this.bitmaps(path)) {
       if (names.includes(name)) await this.#changeBitmap(path, "remove", name);
+    }
+  }
+
+  /**
+   * Removes virtxd's bitmaps from the files of a disk that no guest has open. The top goes first, and a
+   * failure ends the work, since the later part of a bitmap would look whole without its first.
+   */
+  async removeFromChain(chain: readonly string[], isUnwanted: (name: string) => boolean): Promise<void> {
+    for (const path of chain) {
+      for (const { name } of await this.bitmaps(path)) {
+        if (isUnwanted(name)) await this.#changeBitmap(path, "remove", name);
+      }
     }
   }
 
@@ -357,6 +385,11 @@ export class Layers {
   async #own(path: string): Promise<string> {
     if (!isSnapshotFile(path)) throw new VirtxError("internal", `"${path}" is not a file of a snapshot`);
     return await this.#at(path);
+  }
+
+  /** The backup of a running guest also gives bitmaps to its files outside the pools. */
+  async #withBitmaps(path: string): Promise<string> {
+    return isHostFile(path) ? await this.#files.realPath(path) ?? path : await this.#at(path);
   }
 
   async #at(path: string): Promise<string> {

@@ -90,6 +90,8 @@ export interface BackupOptions {
   readonly pool: string;
   /** Copy everything, not only what has changed. */
   readonly full: boolean;
+  /** Copy only what has changed, even if the VM is off. */
+  readonly incremental?: boolean | undefined;
   /** With zstd. */
   readonly compress?: boolean | undefined;
   /** The paths of disks that are left out. */

@@ -112,6 +112,12 @@ export function isVersion2(start: Uint8Array<ArrayBuffer>): boolean {
   return start.length >= 8 && view.getUint32(0) === MAGIC && view.getUint32(4) === 2;
 }
 
+/** Whether a qcow2 image has internal snapshots, as those of virsh or `qemu-img snapshot`. */
+export function hasInternalSnapshots(start: Uint8Array<ArrayBuffer>): boolean {
+  const view = new DataView(start.buffer, start.byteOffset, start.byteLength);
+  return start.length >= 64 && view.getUint32(0) === MAGIC && view.getUint32(60) > 0;
+}
+
 /** Whether an image keeps its data in another file. */
 export function hasDataFile(start: Uint8Array<ArrayBuffer>): boolean {
   const view = new DataView(start.buffer, start.byteOffset, start.byteLength);

@@ -54,7 +54,6 @@ import { beginLiveBackup, type BegunBackup, endNativeBackup } from "./native_bac
 import {
   beginStoppedBackup,
   chargeStoppedDisks,
-  dropStoppedBitmaps,
   planStoppedDisks,
   type StoppedDisk,
   withUnrecordedWrites,
@@ -65,6 +64,7 @@ import { type BackupOwners, type BackupPage, type BackupQuery, listPage } from "
 import type { BackupUseCases } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { beginReferences, ChainDiffers, compareWithDisks, isComparisonDue } from "./comparison.ts";
+import { ChangeTracking } from "./change_tracking.ts";
 import { BackupFolds } from "./folds.ts";
 import { Restorability } from "./restorability.ts";
 import type { BackupServices } from "./targets.ts";
@@ -135,6 +135,7 @@ const BROWSING_MAX = 2;
 export class Backups implements BackupUseCases {
   readonly folds: BackupFolds;
   readonly restorability: Restorability;
+  readonly tracking: ChangeTracking;
   readonly #o: BackupsOptions;
   readonly #room: SpaceReservations;
   #browsing = 0;
@@ -144,6 +145,7 @@ export class Backups implements BackupUseCases {
     this.#room = new SpaceReservations({ store: options.store, room: options.storage.room });
     this.folds = new BackupFolds({ ...options, room: this.#room });
     this.restorability = new Restorability(options);
+    this.tracking = new ChangeTracking({ ...options, outOfSight: (vm) => this.outOfSight(vm) });
   }
 
   async list(vm?: BackupOwners): Promise<readonly Backup[]> {
@@ -268,7 +270,8 @@ export class Backups implements BackupUseCases {
       const isComplete = made?.manifest.id === mark.id;
       await endGuestBackup(this.#o, uuid, mark, isComplete);
       const obsolete = isComplete ? mark.previous : mark.id;
-      if (obsolete && !await hypervisor.isActive(uuid)) await dropStoppedBitmaps(this.#o, uuid, obsolete);
+      if (obsolete) await this.tracking.release(uuid, obsolete);
+      if (isComplete) this.tracking.remember(uuid, mark.id);
       await store.discardStages({ vm: uuid, pool: mark.pool }, mark.stages);
       for (const { pool, name } of [mark, ...mark.abandoned]) {
         await store.discard({ vm: uuid, pool, name }).catch((error) => {
@@ -287,7 +290,11 @@ export class Backups implements BackupUseCases {
     const { store, runs, vms, log } = this.#o;
     const what = vms.what(vm, msg`delete backup ${name} of`);
     runs.requireNoneButStreams(vm, what);
-    await onStorage(msg`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
+    await onStorage(msg`Cannot ${what}`, async () => {
+      const backup = await store.find(vm, name);
+      this.tracking.remember(vm, backup.manifest.id);
+      await store.delete(backup, mode);
+    });
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }
 
@@ -581,7 +588,7 @@ export class Backups implements BackupUseCases {
     const { hypervisor, store, backupServices, clock } = this.#o;
     const id = crypto.randomUUID();
     const live = original?.xml ?? await hypervisor.liveXml(uuid);
-    const paths = await this.#chosenDisks(uuid, live, request.exclude, control);
+    const paths = await this.#chosenDisks(uuid, live, request, control);
     const earlier = await store.history(uuid, request.pool);
     const previous = await earlier.at(-1)?.read();
     const place = await store.plan(uuid, request.pool, clock(), earlier);
@@ -624,7 +631,7 @@ export class Backups implements BackupUseCases {
   async #chosenDisks(
     uuid: string,
     xml: string,
-    exclude: readonly string[],
+    { exclude, scheduled, job }: Request,
     control?: OperationControl,
   ): Promise<readonly string[]> {
     // A guest's XML has the settings of its start.
@@ -637,6 +644,10 @@ export class Backups implements BackupUseCases {
     if (paths.length === 0) {
       const why = skipped.length > 0 ? msg`; skip-backup leaves out ${safe(skipped.join(" and "))}` : "";
       throw new VirtxError("conflict", msg`the backup would have no disk${why}`);
+    }
+    // A schedule would repeat it with each run; `backup job uncovered` lists those disks.
+    for (const path of scheduled || job ? [] : skipped.filter((path) => !exclude.includes(path))) {
+      control?.warn(msg`disk "${path}" is left out: it has skip-backup`);
     }
     for (const path of paths.filter((path) => isEncrypted(xml, path))) {
       const risk = msg`disk "${path}" is encrypted, but its backup is not`;

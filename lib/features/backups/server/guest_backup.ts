@@ -11,6 +11,7 @@ import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { bitmapFiles, layersOver } from "../../../domain_xml/checks/disk_files.ts";
 import { longestChain } from "../../../domain_xml/devices/layers.ts";
 import { readXml } from "../../../domain_xml/xml/read.ts";
+import { backupBitmap } from "../../../model/storage/bitmap_names.ts";
 import { hasOnlyGrown, originAfter, whyUntrusted } from "../../../model/storage/bitmap_trust.ts";
 import { whyNoChain } from "../../../model/storage/chain_limit.ts";
 import { VirtxError } from "../../../model/error.ts";
@@ -78,6 +79,7 @@ export interface GuestBackupPlan extends StagingRules {
   /** The latest backup in the pool. */
   readonly previous: StoredBackup | undefined;
   readonly full?: boolean | undefined;
+  readonly incremental?: boolean | undefined;
   /** The most backups in a chain that is not folded. */
   readonly chainMax: number;
   /** Whether all hosts can fold. */
@@ -92,14 +94,6 @@ export interface GuestBackupPlan extends StagingRules {
   /** Runs `begin` at the instant that the backup shows. Default: with the file systems frozen. */
   readonly atInstant?: (begin: () => Promise<void>) => Promise<FreezeOutcome>;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
-}
-
-/**
- * The name of a checkpoint that begins with a backup. Each disk has its own: all but the first have their
- * target as a suffix. Versions up to 0.4 use none.
- */
-export function checkpointOf(id: string, suffix?: string): string {
-  return suffix === undefined ? `virtxd-${id}` : `virtxd-${id}-${suffix}`;
 }
 
 /** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
@@ -119,14 +113,15 @@ export async function beginGuestBackup(
     const found = guestDisks(live).find((one) => one.path === path);
     if (found === undefined) throw new VirtxError("conflict", msg`the guest lacks disk "${path}"`);
     const oldFile = await o.storage.paths.firstOfVersion2(bitmapFiles(live, path));
-    const disk = oldFile ? { ...found, tracked: undefined } : found;
+    // A disk that only the guest has would take the bitmap along when it leaves the VM.
+    const disk = oldFile || !plan.ids.has(path) ? { ...found, tracked: undefined } : found;
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
     const { why = "", base, parent, since, counts }: DiskBase = oldFile
       ? { why: version2Advice(oldFile) }
-      : await baseInGuest(o, plan, disk, bytes);
+      : await baseInGuest(o, plan, found, bytes);
     const inode = disk.tracked === undefined ? undefined : await o.storage.paths.inodeOf(disk.tracked);
     const bitmapSuffix = disk.tracked && checkpoints.length > 0 ? disk.target : undefined;
-    if (disk.tracked) checkpoints.push({ name: checkpointOf(id, bitmapSuffix), disk: disk.target });
+    if (disk.tracked) checkpoints.push({ name: backupBitmap(id, bitmapSuffix), disk: disk.target });
     const planned = { path, bytes, parent, why, tracked: disk.tracked, inode, bitmapSuffix, ...counts };
     const pool = store.poolOf(path);
     const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
@@ -228,9 +223,9 @@ export async function endGuestBackup(
   if (isActive) await abortBackupJob(hypervisor, uuid);
   const targets = trackedTargets(guestDisks(await hypervisor.liveXml(uuid)));
   const drop = async (backup: string, withBitmaps: boolean): Promise<void> => {
-    await hypervisor.backups.drop(uuid, checkpointOf(backup), withBitmaps ? targets : []);
+    await hypervisor.backups.drop(uuid, backupBitmap(backup), withBitmaps ? targets : []);
     for (const target of targets) {
-      await hypervisor.backups.drop(uuid, checkpointOf(backup, target), withBitmaps ? [target] : []);
+      await hypervisor.backups.drop(uuid, backupBitmap(backup, target), withBitmaps ? [target] : []);
     }
   };
   await drop(id, isActive && !isComplete);
@@ -280,7 +275,7 @@ export async function baseOf(
     const origin = merged?.file === before.path ? { ...merged, file: path } : merged;
     const layers = [...layersOver(live, path), path];
     const files = layers.slice(0, layers.indexOf(origin?.file ?? "") + 1);
-    const since = checkpointOf(previous.manifest.id, before.bitmapSuffix);
+    const since = backupBitmap(previous.manifest.id, before.bitmapSuffix);
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
       await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
         chain: layers,

@@ -3,10 +3,10 @@
  * Copies the disks of a VM that is off. It reads and renews the same bitmaps and storage snapshots as the
  * backup of a guest, so either kind can build on the other. The errors only give the reason.
  */
-import { unlessDefect } from "../../../diagnostics/defect.ts";
 import { bitmapFiles } from "../../../domain_xml/checks/disk_files.ts";
 import { guestDisks } from "../../../domain_xml/copies/backups.ts";
-import { errorDetail, ignoring, VirtxError } from "../../../model/error.ts";
+import { errorDetail, VirtxError } from "../../../model/error.ts";
+import { backupBitmap } from "../../../model/storage/bitmap_names.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import { version2Advice } from "../../../model/storage/qcow2_version.ts";
 import { msg } from "../../../model/message.ts";
@@ -17,11 +17,9 @@ import type { RecordedChanges } from "../../../storage/layers.ts";
 import { rangesMiB } from "../../../storage/range_copy.ts";
 import type { Original, OriginalOptions } from "../../../vm/changes/clones.ts";
 import { watchSources } from "../../../vm/changes/copies.ts";
-import { imageDisks } from "../../../vm/changes/layered_disks.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import {
   baseOf,
-  checkpointOf,
   compressionOf,
   type DiskBase,
   type GuestBackupOptions,
@@ -62,22 +60,35 @@ export async function planStoppedDisks(
   original: Original,
 ): Promise<readonly StoppedDisk[]> {
   const devices = guestDisks(plan.live);
-  return await Array.fromAsync(await original.contents(plan.paths), (content, index) => {
+  return await Array.fromAsync(await original.contents(plan.paths), async (content, index) => {
     const path = plan.paths[index] ?? "";
     const { target = "", tracked } = devices.find((device) => device.path === path) ?? {};
-    return planDisk(o, plan, { path, target, tracked, content, mib: content.physicalMiB });
+    const disk = await planDisk(o, plan, { path, target, tracked, content, mib: content.physicalMiB });
+    return await sparingInternalSnapshots(o, plan, disk);
   });
+}
+
+/** QEMU cannot revert a file with a bitmap to its internal snapshots, so such a file gets no new one. */
+async function sparingInternalSnapshots(
+  { storage }: Options,
+  { live }: GuestBackupPlan,
+  disk: StoppedDisk,
+): Promise<StoppedDisk> {
+  if (disk.tracked === undefined || inNetworkPool(disk.path)) return disk;
+  if (!await storage.layers.firstWithInternalSnapshots(bitmapFiles(live, disk.path))) return disk;
+  const why = disk.parent ? "" : "it has internal snapshots, so its changes are not recorded";
+  return { ...disk, tracked: undefined, why };
 }
 
 async function planDisk(o: Options, plan: GuestBackupPlan, whole: StoppedDisk): Promise<StoppedDisk> {
   const { paths, layers } = o.storage;
   const { path, content } = whole;
+  const oldFile = await paths.firstOfVersion2(bitmapFiles(plan.live, path));
+  if (oldFile) return { ...whole, tracked: undefined, why: version2Advice(oldFile) };
   if (inNetworkPool(path)) {
     const base = await volumeBase(o, plan, path, content.bytes);
     return { ...whole, ...base, mib: base.parent ? 0 : whole.mib };
   }
-  const oldFile = await paths.firstOfVersion2(bitmapFiles(plan.live, path));
-  if (oldFile) return { ...whole, tracked: undefined, why: version2Advice(oldFile) };
   let changes: RecordedChanges | undefined;
   let parts: readonly string[] = [];
   const base = await baseOf(o, plan, whole, content.bytes, async ({ checkpoint, files }) => {
@@ -173,7 +184,7 @@ export async function beginStoppedBackup(
       continue;
     }
     const suffix = disks.some(({ inode }) => inode !== undefined) ? source.target : undefined;
-    const tracking = await beginBitmap(storage, source, checkpointOf(plan.id, suffix), control);
+    const tracking = await beginBitmap(storage, source, backupBitmap(plan.id, suffix), control);
     // The old bitmap is read after the new one has begun, so no write can fall between them.
     const changes = await changesOf(storage, source);
     disks.push({
@@ -239,28 +250,4 @@ async function beginBitmap(
     return undefined;
   }
   return { tracked, inode: await paths.inodeOf(tracked) };
-}
-
-/**
- * Removes the bitmaps of a backup from the files of a VM that is off. One that stays does no harm, so a
- * failure is no error. Needs the VM's lock.
- */
-export async function dropStoppedBitmaps(o: Options, vm: string, backup: string): Promise<void> {
-  const { hypervisor, storage: { layers }, holders, owners, vms, log } = o;
-  const verb = "end the backup of";
-  const xml = await hypervisor.definition(vm);
-  const drop = async (): Promise<void> => {
-    const found: { readonly file: string; readonly names: readonly string[] }[] = [];
-    // The top goes first, since the later part of a bitmap would look whole.
-    for (const file of imageDisks(xml).flatMap((path) => bitmapFiles(xml, path))) {
-      const bitmaps = await layers.bitmaps(file).catch(ignoring("invalid")) ?? [];
-      const names = bitmaps.map(({ name }) => name).filter((name) => name.startsWith(checkpointOf(backup)));
-      if (names.length > 0) found.push({ file, names });
-    }
-    if (found.length === 0) return;
-    await holders.requireIdle(vm, verb);
-    await owners.requireOwn({ ...vms.find(vm, verb), xml }, verb);
-    for (const { file, names } of found) await layers.removeBitmaps(file, names);
-  };
-  await drop().catch(unlessDefect(log, "cannot remove the bitmaps of a backup", { vm }));
 }

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The record of a VM's bitmaps. It is a mark in the definition, and so moves with the VM. */
 import { markChange, readMark } from "../../../../domain_xml/marks.ts";
+import { replicaBitmap } from "../../../../model/storage/bitmap_names.ts";
 import type { CopyBase } from "../../../../model/storage/bitmap_trust.ts";
 import { formatUuid, isUuid } from "../../../../model/uuid.ts";
 import { parseIfJson } from "../../../../std/json.ts";
@@ -41,9 +42,7 @@ export type Tracking = z.DataOf<typeof TrackingSchema>;
 
 export const UNTRACKED: Tracking = { checkpoints: {} };
 
-export function bitmapOf(checkpoint: string): string {
-  return `virtxd-replica-${checkpoint}`;
-}
+export const bitmapOf = replicaBitmap;
 
 /** A disk's checkpoint for a capture or switchover. A shared one would let a disk pass for another. */
 export function diskCheckpoint(id: string, key: string): string {

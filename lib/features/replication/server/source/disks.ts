@@ -167,9 +167,9 @@ export async function dropCheckpoints(
       await hypervisor.backups.drop(vm, bitmapOf(id), holders.map(({ target }) => target));
       continue;
     }
-    for (const { chain, top } of holders) {
-      await storage.layers.content(chain); // it refuses a header that names other files
-      await storage.layers.removeBitmaps(top, [bitmapOf(id)]).catch(ignoring("storage", "invalid"));
+    for (const { chain } of holders) {
+      await storage.layers.removeFromChain(chain, (name) => name === bitmapOf(id))
+        .catch(ignoring("storage", "invalid"));
     }
   }
 }

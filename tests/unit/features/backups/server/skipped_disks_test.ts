@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { until } from "../../../../../scripts/lab/until.ts";
 import { upgradeObstacles } from "../../../../../lib/vm/changes/firmware_change.ts";
+import { skipBackupWarnings } from "../../../../../lib/vm/foreign/losses.ts";
 import { readProxmox } from "../../../../../lib/vm/foreign/proxmox.ts";
 import { runInProcess } from "../../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../../support/daemon_process.ts";
@@ -47,6 +48,10 @@ Deno.test("a disk with skip-backup", async (t) => {
     await must("vm update db --backup-every none");
   });
 
+  await t.step("is named by a manual backup", async () => {
+    assert.match(await must("vm backup db"), /disk1.qcow2" is left out: it has skip-backup/);
+  });
+
   await t.step("is named by a restore as a copy", async () => {
     assert.match(await must("backup restore db --name copy"), /disk1.qcow2 is left out: it has skip-backup/);
     assert.equal((await disksOf("copy")).length, 1);
@@ -88,6 +93,10 @@ Deno.test("Proxmox's backup=0 becomes skip_backup", () => {
     "memory: 512\nscsi0: nfs:100/vm-100-disk-0.qcow2,backup=1\nscsi1: nfs:100/vm-100-disk-1.qcow2,backup=0\n",
   );
   assert.deepEqual(disks.map(({ skip_backup }) => skip_backup), [undefined, true]);
+  assert.match(
+    skipBackupWarnings(disks).join("|"),
+    /^disk "[^"|]+" gets skip-backup, so backups leave it out$/,
+  );
 });
 
 Deno.test("skip_backup waits for the hosts that would ignore it", () => {

@@ -10,7 +10,7 @@ import { CONTROL, jobSite } from "./job_site.ts";
 
 export const DISK = "/vms/ds/web.qcow2";
 export const MIB = 2 ** 20;
-export const BACKUP = { pool: "/vms", full: false, exclude: [], deadline: 1 };
+export const BACKUP = { pool: "/vms", full: false, incremental: true, exclude: [], deadline: 1 };
 
 /** A VM that is off, with a qcow2 disk whose whole content is known, as is that of each backup. */
 export async function stoppedSite(fields: Partial<Disk> = {}) {

@@ -1,0 +1,155 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Ends the tracking of changes that no backup builds on: dirty bitmaps, and the snapshots of RBD images. */
+import { unlessDefect } from "../../../diagnostics/defect.ts";
+import type { Logger } from "../../../diagnostics/log.ts";
+import { readMark } from "../../../domain_xml/marks.ts";
+import { OFF } from "../../../model/cluster/desired_state.ts";
+import type { Mode } from "../../../model/dry_run.ts";
+import { Runstate } from "../../../model/enums.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { msg } from "../../../model/message.ts";
+import { isBitmapNeeded, isBitmapOf } from "../../../model/storage/bitmap_names.ts";
+import { onStorage } from "../../../posix/storage_error.ts";
+import { networkVolumes } from "../../../vm/attach/pool_clients.ts";
+import {
+  type BitmapHolder,
+  type DiskBitmaps,
+  findBitmaps,
+  latestBackupIds,
+  removeBitmaps,
+} from "../../../vm/changes/bitmap_removal.ts";
+import { BACKUP_SNAPSHOT } from "../../../vm/snapshots/native.ts";
+import type { KeyedMutex } from "../../../std/mutex.ts";
+import type { BackupStore } from "../../../storage/backups/backup_store.ts";
+import type { Storage } from "../../../storage/host/storage.ts";
+import type { OriginalOptions } from "../../../vm/changes/clones.ts";
+import type { BackupRuns } from "../../../vm/local/backup_runs.ts";
+
+const VERB = "stop tracking the changes of";
+
+type Options = OriginalOptions & {
+  readonly storage: Pick<Storage, "disks">;
+  readonly store: BackupStore;
+  readonly runs: BackupRuns;
+  readonly locks: KeyedMutex;
+  readonly log: Logger;
+  /** The pools that may have backups of a VM, and that this host cannot see. */
+  readonly outOfSight: (vm: string) => Promise<readonly string[]>;
+};
+
+/** For the VMs of this host. Removing a bitmap is always safe: at worst, the next backup is full. */
+export class ChangeTracking {
+  readonly #o: Options;
+  /** By VM: the backups whose bitmaps its guest may have, although its files do not show them yet. */
+  readonly #unstored = new Map<string, Set<string>>();
+
+  constructor(options: Options) {
+    this.#o = options;
+  }
+
+  /** Call it when a backup is complete, and before it is deleted. */
+  remember(vm: string, backup: string): void {
+    if (this.#o.monitor.domain(vm)) this.#unstored.getOrInsert(vm, new Set()).add(backup);
+  }
+
+  /** Removes the bitmaps of a backup that has failed or been superseded. Needs the VM's lock. */
+  async release(vm: string, backup: string): Promise<void> {
+    this.#unstored.get(vm)?.delete(backup);
+    // Those of a guest have gone with their checkpoints.
+    if (await this.#o.hypervisor.isActive(vm)) return;
+    const remove = async (): Promise<void> => {
+      const holder = await this.#holder(vm, []);
+      await this.#remove(holder, await findBitmaps(this.#o, holder, (name) => isBitmapOf(name, backup)));
+    };
+    await remove().catch(unlessDefect(this.#o.log, "cannot remove the bitmaps of a backup", { vm }));
+  }
+
+  /**
+   * Stops tracking for all backups, or with `keepsNeeded` only for those that are deleted or superseded.
+   * @throws VirtxError vm_busy; wrong_state; conflict; storage
+   */
+  async end(vm: string, { keepsNeeded, isDryRun }: Mode & { readonly keepsNeeded: boolean }): Promise<void> {
+    const { vms, work, runs, holders, store } = this.#o;
+    const what = vms.what(vm, VERB);
+    await work.onStorage(vm, VERB, async () => {
+      runs.requireNone(vm, what);
+      await vms.require(vm, VERB, [...OFF, Runstate.running]);
+      await holders.require(vm, VERB, { isDryRun });
+      if (isDryRun) return;
+      await onStorage(msg`Cannot ${what}`, async () => {
+        const latest = await latestBackupIds(store, vm, (await store.probe()).answering);
+        if (keepsNeeded && !await this.#seesAllPools(vm)) return;
+        const holder = await this.#holder(vm, latest);
+        const needed = keepsNeeded ? latest : [];
+        await this.#remove(holder, await this.#unneeded(holder, needed));
+        await this.#deleteVolumeSnapshots(holder, needed);
+        this.#unstored.set(vm, new Set(needed));
+      });
+    }, { isDryRun });
+  }
+
+  /** Removes what deletions on other hosts, crashes and earlier versions have left. */
+  async sweep(): Promise<void> {
+    const { monitor, work, log } = this.#o;
+    for (const vm of this.#unstored.keys()) if (!monitor.domain(vm)) this.#unstored.delete(vm);
+    for (const { uuid: vm } of [...monitor.domains()]) {
+      if (work.isClosing) return;
+      await onStorage(msg`Cannot read its bitmaps`, () => this.#sweep(vm))
+        .catch(unlessDefect(log, "cannot remove the bitmaps that no backup needs", { vm }));
+    }
+  }
+
+  /** It only takes the lock of a VM that has something to remove, and waits for nobody. */
+  async #sweep(vm: string): Promise<void> {
+    const { monitor, store, runs, locks } = this.#o;
+    const { runstate = Runstate.paused, xml = "" } = monitor.domain(vm) ?? {};
+    if (![...OFF, Runstate.running].includes(runstate) || !xml.includes("qcow2")) return;
+    const holder = await this.#holder(vm, []);
+    if ((await this.#unneeded(holder, [])).length === 0 || !await this.#seesAllPools(vm)) return;
+    const unneeded = await this.#unneeded(holder, await latestBackupIds(store, vm, store.pools));
+    if (unneeded.length > 0 && !runs.has(vm) && !locks.isLocked(vm)) {
+      await this.end(vm, { keepsNeeded: true });
+    }
+  }
+
+  async #seesAllPools(vm: string): Promise<boolean> {
+    const { store, outOfSight } = this.#o;
+    return (await store.probe()).hung.length === 0 && (await outOfSight(vm)).length === 0;
+  }
+
+  async #holder(uuid: string, latest: readonly string[]): Promise<BitmapHolder> {
+    const { hypervisor } = this.#o;
+    const xml = await hypervisor.definition(uuid);
+    const live = await hypervisor.isActive(uuid) ? await hypervisor.liveXml(uuid) : undefined;
+    return { uuid, xml, live, backups: [...latest, ...this.#unstored.get(uuid) ?? []] };
+  }
+
+  #unneeded(holder: BitmapHolder, backups: readonly string[]): Promise<readonly DiskBitmaps[]> {
+    const isReplicated = readMark(holder.xml, "replicated") !== undefined;
+    return findBitmaps(this.#o, holder, (name) => !isBitmapNeeded(name, { backups, isReplicated }));
+  }
+
+  async #remove({ uuid, xml, live }: BitmapHolder, found: readonly DiskBitmaps[]): Promise<void> {
+    const { holders, owners, vms } = this.#o;
+    if (found.length === 0) return;
+    if (live === undefined) {
+      await holders.requireIdle(uuid, VERB);
+      await owners.requireOwn({ ...vms.find(uuid, VERB), xml }, VERB);
+    }
+    for (const disk of found) {
+      await removeBitmaps(this.#o, uuid, disk).catch((error) => {
+        throw error instanceof VirtxError ? VirtxError.wrap(error, msg`disk "${disk.path}"`) : error;
+      });
+    }
+  }
+
+  async #deleteVolumeSnapshots({ xml }: BitmapHolder, needed: readonly string[]): Promise<void> {
+    for (const path of networkVolumes(xml)) {
+      const { snapshots } = await this.#o.storage.disks.native(path);
+      for (const name of await snapshots.list(path)) {
+        const isUnneeded = name.startsWith(BACKUP_SNAPSHOT) && !needed.some((id) => name.endsWith(id));
+        if (isUnneeded) await snapshots.delete(path, name);
+      }
+    }
+  }
+}

@@ -1,0 +1,71 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { markChange } from "../../../../../lib/domain_xml/marks.ts";
+import { run } from "../../../../support/run.ts";
+import { DISK, stoppedSite } from "./stopped_site.ts";
+
+const SNAPSHOT = { description: "", memory: false, exclude: [] };
+
+/** As qemu-img lists them, so also those of other tools. */
+async function bitmapsIn(file: string): Promise<readonly string[]> {
+  const info = JSON.parse(await run("qemu-img", "info", "--output=json", file));
+  const { bitmaps = [] } = info["format-specific"].data;
+  return bitmaps.map(({ name }: { name: string }) => name);
+}
+
+Deno.test("a stopped VM's file with internal snapshots can be reverted after a backup", async () => {
+  await using site = await stoppedSite();
+  await site.fill(1, 0, 512);
+  await site.backUp();
+  await run("qemu-img", "snapshot", "-c", "clean", site.file);
+  await site.fill(2, 0, 512);
+  assert.equal(await site.backUp(), "");
+  assert.deepEqual(await bitmapsIn(site.file), []);
+  await run("qemu-img", "snapshot", "-a", "clean", site.file);
+  await site.reread();
+  assert.equal(site.content[0], 1);
+  assert.match(await site.backUp(), /internal snapshots/);
+  assert.deepEqual([await bitmapsIn(site.file), site.warnings], [[], []]);
+});
+
+Deno.test("the sweep removes exactly the bitmaps that no backup or replica builds on", async () => {
+  await using site = await stoppedSite();
+  const { vm, backups, file, expected } = site;
+  const { hypervisor } = site.host.host;
+  const replica = `virtxd-replica-${crypto.randomUUID()}`;
+  await site.backUp();
+  const [needed] = await bitmapsIn(file);
+  for (const name of ["veeam", `virtxd-${crypto.randomUUID()}-vdb`, replica]) {
+    await run("qemu-img", "bitmap", "--add", file, name);
+  }
+  await hypervisor.setMetadata(vm, markChange("replicated", "{}"));
+  await backups.tracking.sweep();
+  assert.deepEqual((await bitmapsIn(file)).toSorted(), [needed, replica, "veeam"].toSorted());
+
+  await hypervisor.setMetadata(vm, markChange("replicated", undefined));
+  await (await site.host.vms.disks.snapshots()).take(vm, { ...SNAPSHOT, name: "a" });
+  await backups.tracking.sweep();
+  assert.deepEqual(await site.bitmapCounts(), [1, 1]);
+  await site.fill(1, 0, 512);
+  assert.equal(await site.backUp(), "");
+
+  for (const name of [...expected.keys()].toReversed()) await backups.delete(vm, name);
+  await backups.tracking.sweep();
+  assert.deepEqual([await site.bitmapCounts(), await bitmapsIn(file)], [[0, 0], ["veeam"]]);
+});
+
+Deno.test("the end of tracking removes the bitmaps from all layers, and keeps the files' times", async () => {
+  await using site = await stoppedSite();
+  const { vm, backups } = site;
+  await site.backUp();
+  await (await site.host.vms.disks.snapshots()).take(vm, { ...SNAPSHOT, name: "a" });
+  await site.fill(1, 0, 512);
+  const stamp = await site.host.storage.contents.stamp(DISK);
+  await backups.tracking.end(vm, { keepsNeeded: false, isDryRun: true });
+  await backups.tracking.end(vm, { keepsNeeded: true });
+  assert.deepEqual(await site.bitmapCounts(), [1, 1]);
+  await backups.tracking.end(vm, { keepsNeeded: false });
+  assert.deepEqual(await site.bitmapCounts(), [0, 0]);
+  assert.equal(await site.host.storage.contents.stamp(DISK), stamp);
+  assert.match(await site.backUp(), /is lost/);
+});
