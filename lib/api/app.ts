@@ -75,6 +75,7 @@ import { NetworkGrants } from "./pipeline/network_grants.ts";
 import { hostOfId } from "../model/cluster/host_id.ts";
 import { FIELDS_CAPABILITY, msg } from "../model/message.ts";
 import { isForwarded, withoutMessageFields } from "./pipeline/older_hosts.ts";
+import { teamsIn } from "../vm/associations/teams.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
 const READ_MS = 10_000;
@@ -223,6 +224,7 @@ export function createApp(o: ApiOptions): Api {
     compat: o.compat,
     countsSnapshots: (user) => o.access?.countsSnapshots(user) ?? true,
     grants,
+    teams: () => o.access ? teamsIn(o.access.tokens, o.access.oidc, o.access.teams) : [],
     definitionOf,
     isRunning: async (id) => (await operationOf(id))?.state === "running",
     ownersOf: owners,
@@ -268,6 +270,7 @@ export function createApp(o: ApiOptions): Api {
     tracking,
     grants,
     quotas: guard,
+    data: o.data,
     ownersOf: owners,
     operationOf,
     batchRules: batches.ruleSources,

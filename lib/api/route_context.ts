@@ -8,6 +8,7 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { Vmdef } from "../model/vm.ts";
 import type { Clock } from "../std/clock.ts";
 import type { VmUseCases } from "../vm/interfaces/use_cases.ts";
+import type { StoredData } from "../vm/ownership/stored_data.ts";
 import type { ConsoleGateway } from "./console/console_gateway.ts";
 import type { Endpoints } from "./pipeline/endpoints.ts";
 import type { Forwarder } from "./pipeline/forwarder.ts";
@@ -24,6 +25,8 @@ export interface RouteContext {
   readonly grants: NetworkGrants;
   readonly quotas: Pick<TokenGuard, "usageWith">;
   readonly ownersOf: OwnersOf;
+  /** Whose the data is that outlasts a VM. Undefined without shared storage. */
+  readonly data?: StoredData | undefined;
   /** Reads an operation of any host. Undefined if that does not answer, or has forgotten it. */
   readonly operationOf: (id: string) => Promise<Partial<TrackedOperation> | undefined>;
   /** Where a batch with this route finds the start order, if not in the inventory. */

@@ -84,5 +84,5 @@ export function addStorageRoutes(api: RouteContext, o: StorageServices): void {
     addTemplateOperations(endpoints, { disks, tracking });
     addDiskOperations(endpoints, { disks, tracking });
   }
-  if (trash) addTrashOperations(endpoints, trash);
+  if (trash) addTrashOperations(api, trash);
 }

@@ -95,7 +95,13 @@ export async function serveApi(
       { id: "VolumePoolObject", objects: volumePools, ...methodsOf(vms.volumePools.watch, "problemOf") },
       { id: "HostSettingsObject", objects: hostSettings },
     ],
-    data: new StoredData({ storage, files, defaults, lastOwners: parts.lastOwners }),
+    data: new StoredData({
+      storage,
+      files,
+      defaults,
+      lastOwners: parts.lastOwners,
+      vmOwners: parts.vmOwners,
+    }),
     dump: (uuid, mode) =>
       vms.dump(uuid, { directory: directories.stateFile(hostUuid, "dumps"), libc: parts.libc }, mode),
     mappings: () => parts.equipment.mappings(),

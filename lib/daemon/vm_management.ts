@@ -12,7 +12,7 @@ import { lunRecords } from "../registry/lun_record.ts";
 import { machineRecords } from "../registry/machine_record.ts";
 import { MigrationRecords } from "../registry/migration_record.ts";
 import { nameRecords } from "../registry/name_record.ts";
-import { diskRecords, lastOwnerRecords, vmRecords } from "../registry/ownership.ts";
+import { diskRecords, lastOwnerRecords, vmOwnerRecords, vmRecords } from "../registry/ownership.ts";
 import { platformRecords } from "../registry/platform_record.ts";
 import { Registry } from "../registry/registry.ts";
 import { SecretDefinitions } from "../registry/secret_definitions.ts";
@@ -25,6 +25,8 @@ import { MixedPeers } from "../vm/migration/mixed_peers.ts";
 import { Operations } from "../vm/operations/operations.ts";
 import { KnownHosts } from "../vm/ownership/known_hosts.ts";
 import { LastOwners } from "../vm/ownership/last_owners.ts";
+import { vmsWithData } from "../vm/ownership/stored_data.ts";
+import { VmOwners } from "../vm/ownership/vm_owners.ts";
 import { createVmService, type VmService } from "../vm/service/service.ts";
 import type { Access } from "./access.ts";
 import { askedHosts } from "./asked_hosts.ts";
@@ -54,6 +56,7 @@ export interface VmManagement {
   readonly unsure: () => string | undefined;
   readonly deleted: DeletedVms;
   readonly lastOwners: LastOwners;
+  readonly vmOwners: VmOwners;
   readonly autostart: Autostart;
   readonly ends: EndLog;
   readonly registry: Registry;
@@ -92,7 +95,8 @@ export async function openVms(
   const holders = vmRecords({ tree, fault });
   const detached = lastOwnerRecords(tree);
   const scopes = () => parts.access?.scopes ?? [];
-  const lastOwners = new LastOwners({ records: detached, storage, hostUuid, scopes, clock, log });
+  const vmOwners = new VmOwners({ records: vmOwnerRecords(tree), inventory, hostUuid, scopes, log });
+  const lastOwners = new LastOwners({ records: detached, storage, hostUuid, scopes, vmOwners, clock, log });
   const haRecords = new HaRecords({ tree, seal: seals?.ha, fault });
   const records = hostRecords(tree);
   const bases = baseRecords({ tree, log });
@@ -205,6 +209,7 @@ export async function openVms(
     registry,
     ...vms.forTrash,
     secrets: trashSecrets,
+    vmOwners,
     log,
   });
   const autostart = held.use(
@@ -226,6 +231,7 @@ export async function openVms(
       log,
     }),
   );
+  const sweepOwners = (): Promise<void> => vmOwners.sweep(() => vmsWithData({ storage, lastOwners }));
   return {
     vms,
     equipment,
@@ -236,12 +242,13 @@ export async function openVms(
     unsure: () => cluster.unsure ?? hosts.unsure,
     deleted,
     lastOwners,
+    vmOwners,
     autostart,
     ends,
     registry,
     hostSettings,
     haRecords,
-    ownership: [disks, holders, haRecords, detached, vms.nameClaims],
+    ownership: [disks, holders, haRecords, detached, vms.nameClaims, { sweep: sweepOwners }],
   };
 }
 

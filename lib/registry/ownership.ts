@@ -29,6 +29,15 @@ export interface VmRecord {
   readonly host: string;
 }
 
+/** What scopes select a VM by, as of its last hand-over or its deletion. */
+export interface VmOwner {
+  readonly name: string;
+  readonly custom: readonly CustomField[];
+  readonly host: string;
+  /** Whether it has ever changed hands. */
+  readonly isHandedOver: boolean;
+}
+
 /** The VM that last wrote to a disk, as it was then, and the DiskIdentity of that disk. */
 export interface LastOwner {
   readonly path: string;
@@ -55,6 +64,7 @@ export interface LastOwner {
 }
 
 export type LastOwnerRecords = Generations<LastOwner>;
+export type VmOwnerRecords = Generations<VmOwner>;
 export type DiskRecords = Generations<DiskRecord>;
 export type VmRecords = Generations<VmRecord>;
 
@@ -80,6 +90,7 @@ export function owningPool(owner: string): string | undefined {
 }
 
 const Uuid = z.string().refine(isUuid);
+const CustomFields = z.array(z.object({ name: z.string(), value: z.string() }));
 
 /**
  * The owners of the disks below /vms/ds, by imageKey, and of block devices, by deviceKey. Fault points: those
@@ -112,6 +123,16 @@ export function vmRecords({ tree, fault }: Place): VmRecords {
   });
 }
 
+/** The owners of VMs that may be deleted by now, by the VM's UUID. */
+export function vmOwnerRecords(tree: Tree): VmOwnerRecords {
+  return new Generations<VmOwner>({
+    tree,
+    directory: ".virtxd/vm-owners",
+    schema: z.object({ name: z.string(), custom: CustomFields, host: Uuid, isHandedOver: z.boolean() }),
+    called: "the owner of a VM",
+  });
+}
+
 /** The owners of detached disks. They are apart from {@link diskRecords}, where a value reserves the disk. */
 export function lastOwnerRecords(tree: Tree): LastOwnerRecords {
   return new Generations<LastOwner>({
@@ -121,7 +142,7 @@ export function lastOwnerRecords(tree: Tree): LastOwnerRecords {
       path: z.string(),
       vm: Uuid,
       name: z.string(),
-      custom: z.array(z.object({ name: z.string(), value: z.string() })),
+      custom: CustomFields,
       host: Uuid,
       identity: z.string(),
       born: z.string().optional(),

@@ -18,6 +18,10 @@ export interface NetworkPermissions {
    * and `port-forward:NAME`.
    */
   visibleTo(user: User): Promise<ReadonlySet<string>>;
+  /** The networks that have `team:NAME` among their users. */
+  namingTeam(team: string): Promise<readonly string[]>;
+  /** Removes `team:NAME` from the users of a network. */
+  dropTeam(network: string, team: string): Promise<void>;
   hasFirewall(group: string): Promise<boolean>;
   /** The firewall groups that select a VM with these tags, each with the reason, such as `tag role=web`. */
   firewallsByTag(tags: readonly CustomField[]): Promise<ReadonlyMap<string, string>>;

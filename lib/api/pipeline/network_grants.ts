@@ -12,6 +12,7 @@ import type { VmScope } from "../../model/access/vm_scope.ts";
 import { staticAddresses } from "../../model/definition/cloud_init.ts";
 import { isOnSameNetwork, matchNets } from "../../model/definition/same_devices.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type Message, msg, safe } from "../../model/message.ts";
 import { NETWORK_NAME, networkOf } from "../../model/network.ts";
@@ -118,6 +119,34 @@ export class NetworkGrants {
       "conflict",
       msg`Cannot delete ${what} "${name}": it is granted to ${listed(holders)}`,
     );
+  }
+
+  /**
+   * A warning about the users of a network that name a missing team. It is no error, because a team that is
+   * granted a network can only be created after it.
+   */
+  missingTeams(users: readonly string[] = []): Message | undefined {
+    const teams = this.o.access?.teams ?? [];
+    const missing = users.flatMap((user) => /^team:([^*]*)$/.exec(user)?.slice(1) ?? [])
+      .filter((name) => teams.every((team) => team.name !== name));
+    if (missing.length === 0) return undefined;
+    const names = safe(listed(missing.map((name) => `"${name}"`)));
+    return msg`there is no team called ${names}; one that gets such a name later may use the network`;
+  }
+
+  /** A warning for a new team about the networks that name it already. */
+  async inheritedBy(team: string): Promise<Message | undefined> {
+    const names = await this.#ask((networks) => networks.namingTeam(team)) ?? [];
+    if (names.length === 0) return undefined;
+    return msg`it may use the networks that already name it as a user: ${safe(listed(names))}`;
+  }
+
+  /** Takes a team off all networks, so that a later namesake inherits none. Returns a warning. */
+  async forgetTeam(team: string, { isDryRun }: Mode): Promise<Message | undefined> {
+    const names = await this.#ask((networks) => networks.namingTeam(team)) ?? [];
+    if (names.length === 0) return undefined;
+    for (const name of isDryRun ? [] : names) await this.#ask((networks) => networks.dropTeam(name, team));
+    return msg`it is removed from the users of these networks: ${safe(listed(names))}`;
   }
 
   /** Bridges, libvirt's networks and firewall groups are only restricted if the scope has grants. */

@@ -90,6 +90,23 @@ export class SnapshotSpace {
     const files = Math.min(written, sizeOf(disks.filter((disk) => !isOnCeph(disk))));
     return files + sizeOf(disks.filter(isOnCeph)) + (memory ? def.memory.total : 0);
   }
+
+  /**
+   * Which of the disks that leave a VM stay for its snapshots, even if they are deleted.
+   * @returns also what the snapshots grow by: they get the files that the guest has written to last
+   */
+  async retaining(
+    vm: VmEntry,
+    leaving: readonly Disk[],
+  ): Promise<{ readonly paths: readonly string[]; readonly sizeMiB: number }> {
+    if (leaving.length === 0) return { paths: [], sizeMiB: 0 };
+    const { items, written = Infinity } = await this.#read(vm);
+    const retained = leaving.filter(({ path }) => items.some(({ disks }) => disks.includes(path)));
+    return {
+      paths: retained.map(({ path }) => path),
+      sizeMiB: Math.min(written, sizeOf(retained.filter((disk) => !isOnCeph(disk)))),
+    };
+  }
 }
 
 function heldMiB({ items, held }: SnapshotList, def: Vmdef): number {

@@ -8,6 +8,7 @@ import { parseBackupId } from "../../model/storage/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { imagePart, ISO_ROOT, isoNameIn } from "../../model/storage/image.ts";
+import { isUuid } from "../../model/uuid.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { User } from "../../model/access/principal.ts";
 import {
@@ -22,6 +23,8 @@ import {
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { planUndo } from "../../vm/changes/undo_plan.ts";
+import { isDiskInScope } from "../../vm/ownership/last_owners.ts";
+import { scopePushedInto } from "../../model/access/teams.ts";
 import type { StoredData } from "../../vm/ownership/stored_data.ts";
 import { replacedIn } from "./dry_run.ts";
 import { onStorage } from "./on_storage.ts";
@@ -60,6 +63,8 @@ export interface TokenGuardOptions
   readonly data?: StoredData | undefined;
   readonly storage?: Responsive | undefined;
   readonly grants: NetworkGrants;
+  /** The teams, and the tokens and groups whose own scopes select VMs. */
+  readonly teams: () => readonly User[];
   readonly countsSnapshots: (holder: QuotaHolder) => boolean;
   /**
    * With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. With
@@ -67,6 +72,9 @@ export interface TokenGuardOptions
    */
   readonly compat?: CompatVersion | null | undefined;
 }
+
+/** A disk that a backup or the trash has recorded at this time, in UTC milliseconds. */
+type RecordedDisk = Disk & { readonly recordedAt?: number };
 
 interface KnownVms {
   vms(): Iterable<VmEntry>;
@@ -114,8 +122,13 @@ export class TokenGuard {
       backupsMiB: async (scope) =>
         await this.#ask((data) => data.backupsMiB(scope, (vm) => inventory.vm(vm))) ?? 0,
       ownedDisks: async (scope) =>
-        await this.#ask((data) => data.disks((owner) => isInScope(inventory.vm(owner.vm) ?? owner, scope))) ??
-          [],
+        await this.#ask((data) =>
+          data.disks((disk) => {
+            // The plan of a hand-over asks with the tags that its VMs would have.
+            const vm = inventory.vm(disk.vm);
+            return vm ? isInScope(vm, scope) : isDiskInScope(disk, scope);
+          })
+        ) ?? [],
     });
   }
 
@@ -257,15 +270,17 @@ export class TokenGuard {
     const from = clone_of ? this.#own(scope, inventory.vm(clone_of)) : vm;
     const before = from && await definitionOf(from);
     requireReservedKept(def, before);
+    const replaces = replacedIn(input.query);
+    this.#requireNoPush(scope, vm ?? inventory.vm(replaces ?? "") ?? owners?.[0], def);
     await this.#o.grants.check(user, def, vm && before, clone_of ? before : undefined);
     const had = before ? allDisks(before) : [];
     // Logs and records of a deleted VM are found by its UUID.
     if (ova && revived) {
       throw new VirtxError("denied", msg`This is not allowed: a scoped token cannot choose a UUID`);
     }
-    await this.#checkImages(user, allDisks(def), had);
-    const readable = [...had, ...await this.#checkCopies(scope, def, had, ova)];
-    const replaces = replacedIn(input.query);
+    const included = await this.#checkCopies(scope, def, had, ova);
+    await this.#checkImages(user, allDisks(def), had, included);
+    const readable = [...had, ...included];
     const replaced = replaces && await definitionOf(this.#own(scope, inventory.vm(replaces)));
     const own = replaced ? allDisks(replaced).filter(isWritten) : vm ? had : [];
     const attached = allDisks(def).filter((disk) => {
@@ -279,12 +294,37 @@ export class TokenGuard {
     return { uuid: replaces ?? uuid, def, sizes, isSuccessor: replaces !== undefined };
   }
 
-  /** Also for restored CDs: the name of a deleted image may be somebody else's by now. */
-  async #checkImages(user: User, disks: readonly Disk[], had: readonly Disk[] = []): Promise<void> {
+  /** Tags and names confer ownership, and with it a share of a quota. Only administrators hand VMs over. */
+  #requireNoPush(scope: VmScope, before: Scoped | undefined, { name, custom }: Vmdef): void {
+    const other = scopePushedInto(this.#o.teams(), scope, before, { name, custom });
+    if (other === undefined) return;
+    const tag = other.custom && `${other.custom.name}=${other.custom.value}`;
+    const cause = tag ? msg`the tag ${safe(tag)}` : msg`the name ${safe(name)}`;
+    throw new VirtxError(
+      "denied",
+      msg`This is not allowed: with ${cause}, the VM would belong to another team too; an administrator can
+        hand it over`,
+    );
+  }
+
+  /**
+   * A VM gets back the images of others that it had, such as those of its former team. But the name of a
+   * deleted image may be somebody else's by now.
+   * @param recorded the disks that return from a backup or the trash
+   */
+  async #checkImages(
+    user: User,
+    disks: readonly Disk[],
+    had: readonly Disk[],
+    recorded: readonly RecordedDisk[],
+  ): Promise<void> {
     for (const { path, image } of disks) {
       const name = image ? imagePart(image).name : !had.some((disk) => disk.path === path) && isoNameIn(path);
       const owner = name && await this.#ask((data) => data.imageOwner(name));
       if (!owner || this.#o.ownersOf(user).includes(owner)) continue;
+      const { recordedAt } = recorded.find((disk) => disk.path === path && disk.image === image) ?? {};
+      const added = recordedAt && await this.#ask((data) => data.imageAdded(name, owner));
+      if (added && added <= recordedAt) continue;
       throw new VirtxError("denied", msg`This is not allowed: image "${name}" belongs to another user`);
     }
   }
@@ -300,8 +340,8 @@ export class TokenGuard {
     def: Vmdef,
     had: readonly Disk[],
     ova?: string,
-  ): Promise<readonly Disk[]> {
-    const included: Disk[] = [];
+  ): Promise<readonly RecordedDisk[]> {
+    const included: RecordedDisk[] = [];
     for (const { path, source, backup, image } of allDisks(def)) {
       const isImported = ova !== undefined && inOva(source ?? "")?.ova === ova;
       // A repeated request names a source that its copy has replaced by now.
@@ -318,8 +358,7 @@ export class TokenGuard {
       }
       if (backup !== undefined) {
         const { vm = "", name = "" } = parseBackupId(backup) ?? {};
-        const recorded = await this.#checkBackup(scope, vm, name);
-        if (recorded) included.push(...allDisks(recorded).filter(isCd));
+        included.push(...(await this.#checkBackup(scope, vm, name)).filter(isCd));
       }
       const template = image && await this.#ask((data) => data.template(image));
       if (template) included.push(...allDisks(template).filter((disk) => !isWritten(disk) && !disk.image));
@@ -327,12 +366,14 @@ export class TokenGuard {
     return included;
   }
 
-  /** A backup belongs to its VM, and after that to the definition in it, which is returned. */
-  async #checkBackup(scope: VmScope, vm: string, name: string): Promise<Vmdef | undefined> {
-    const recorded = await this.#ask((data) => data.backup(vm, name));
-    // A backup records no host.
-    this.#own(scope, this.#o.inventory.vm(vm) ?? (scope.hosts ? undefined : recorded));
-    return recorded;
+  /** @returns the disks of the VM at the time of the backup */
+  async #checkBackup(scope: VmScope, vm: string, name: string): Promise<readonly RecordedDisk[]> {
+    const backup = await this.#ask((data) => data.backup(vm, name));
+    const living = this.#o.inventory.vm(vm);
+    // The backups of a deleted VM are on no host.
+    if (living || scope.hosts) this.#own(scope, living);
+    else this.#own(scope, isUuid(vm) && await this.#ask((data) => data.owners.of(vm)) || backup?.def);
+    return backup ? recordedDisks(backup.def, backup.taken) : [];
   }
 
   async #checkTrash(
@@ -353,16 +394,21 @@ export class TokenGuard {
         earlier.filter(({ path }) => !entry.sizes.has(path)),
         vm.host,
       );
-      return { uuid: vm.uuid, def, sizes: new Map([...entry.sizes, ...kept]), isRestored: true };
+      const replaced = disks.filter((disk) => disk.earlier !== "").map(({ present }) => present);
+      return { uuid: vm.uuid, def, sizes: new Map([...entry.sizes, ...kept]), isRestored: true, replaced };
     }
     if (entry?.def === undefined) return undefined;
-    if (name !== undefined) this.#own(scope, { ...entry.def, name, host });
-    await this.#checkImages(user, allDisks(entry.def));
+    const def = { ...entry.def, name: name ?? entry.def.name };
+    // Beside a VM with its UUID, only its files return, unless it gets a name.
+    if (name !== undefined || !vm) {
+      this.#own(scope, { ...def, host });
+      this.#requireNoPush(scope, vm ? undefined : entry.owner, def);
+    }
+    await this.#checkImages(user, allDisks(def), [], recordedDisks(def, entry.deletedAt));
     await this.#o.grants.checkUndeleted(user, withoutNics(entry.def, removedNics));
     // Disks that were not deleted with the VM may belong to others by now.
     const kept = allDisks(entry.def).filter((disk) => !isCd(disk) && !entry.sizes.has(disk.path));
     const sizes = new Map([...entry.sizes, ...await this.#checkDisks(scope, kept, host)]);
-    const def = { ...entry.def, name: name ?? entry.def.name };
     // Beside a VM with its UUID, a renamed one counts as a new VM.
     const uuid = vm && name !== undefined ? "" : entry.vm;
     return { uuid, def, sizes, isRestored: true, snapshotsMiB: entry.snapshotsMiB };
@@ -379,7 +425,7 @@ export class TokenGuard {
       const { path } = disk;
       if (isCd(disk) && isBelow(path, ISO_ROOT)) continue; // see #checkImages
       const owner = await this.#ask((data) => data.disk(path, host));
-      if (owner && isInScope(owner, scope)) {
+      if (owner && isDiskInScope(owner, scope)) {
         sizes.set(path, owner.sizeMiB);
         continue;
       }
@@ -408,6 +454,10 @@ export class TokenGuard {
     const { data, storage = ALWAYS_RESPONSIVE } = this.#o;
     return data && await onStorage(storage, msg`check what your token may use`, () => question(data));
   }
+}
+
+function recordedDisks(def: Vmdef, recordedAt: number): readonly RecordedDisk[] {
+  return allDisks(def).map((disk) => ({ ...disk, recordedAt }));
 }
 
 /** No token can replace an ISO file but an image, so a recorded CD is still the one that its VM had. */

@@ -37,6 +37,7 @@ import type { Input, Operation, OperationHandler, Transfer } from "./operation.t
 import { type SnapshotReader, SnapshotSpace } from "./snapshot_space.ts";
 import { quotaExceeded } from "../../model/access/quota_error.ts";
 import { msg, safe } from "../../model/message.ts";
+import { type DiskSizes, diskUse, type ScopeDisks, totalMiB, withVmDisks } from "./disk_use.ts";
 import { idempotencyOf } from "./tracked_input.ts";
 
 /** How many definitions are read at a time. */
@@ -101,7 +102,19 @@ export interface DefinedVm {
   readonly isRestored?: boolean;
   /** What the snapshots hold that come back with it. */
   readonly snapshotsMiB?: number | undefined;
+  /** The paths of the disks that an undo moves to the trash. */
+  readonly replaced?: readonly string[];
 }
+
+/** A change of a VM, with the real sizes of its disks. */
+interface VmChange extends DefinedVm {
+  readonly moved: Transfer;
+  readonly deletesStorage: boolean;
+  /** Whether the VM may have a guest while it is changed. */
+  readonly isLive: boolean;
+}
+
+type Definitions = ReadonlyMap<VmEntry, Vmdef>;
 
 /**
  * Keeps the VMs of a token or a team within its limits. What a change adds counts from its beginning; see
@@ -132,7 +145,7 @@ export class TokenLimits {
    */
   async usage(holder: QuotaHolder, countsFiles: boolean): Promise<QuotaUse> {
     const scope = this.#scopeOf(holder);
-    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    const vms = this.#vmsIn(scope);
     const used = {
       vms: vms.length,
       vcpus: sum(vms.values().map((vm) => vm.vcpus)),
@@ -157,7 +170,7 @@ export class TokenLimits {
   /** The names of a holder's VMs with a disk whose size cannot be read now, and therefore does not count. */
   async unsized({ scope = {} }: QuotaHolder): Promise<readonly string[]> {
     if (scope.limits?.disk === undefined) return [];
-    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    const vms = this.#vmsIn(scope);
     const definitions = await this.#read(vms, true, scope.limits);
     return [...definitions.values()].filter((def) => !this.#isSized(def)).map(({ name }) => name).sort();
   }
@@ -177,7 +190,7 @@ export class TokenLimits {
     if (user?.kind !== "user" || user.scope?.limits === undefined) return handler(input);
     const scope = this.#scopeOf(user);
     if (typeof starts === "function" ? starts(input) : starts) {
-      return this.#require(scope, { uuid })
+      return this.#require(scope, uuid)
         .then(() => this.answer({ ...operation, starts: false }, input, handler, defined));
     }
     const { exchange } = input;
@@ -233,16 +246,14 @@ export class TokenLimits {
     }
     if (defined === undefined) return handler(input);
     return admitting(async (scope) => {
-      const { uuid, def, sizes, isRestored = false, snapshotsMiB = 0 } = defined;
-      const { apply, deletestorage = false } = body as Partial<VmUpdateOptions>, isLive = apply !== undefined;
+      const { uuid, def, sizes } = defined;
+      const { apply, deletestorage = false } = Object(body) as Partial<VmUpdateOptions>;
       const definition = scope.limits?.disk === undefined ? def : await this.#measured(def, sizes);
-      const after = await this.#require(scope, {
-        uuid,
-        definition,
-        isLive,
-        isRestored,
-        snapshotsMiB: scope.ignoresSnapshots ? 0 : snapshotsMiB,
-        deletestorage: deletestorage || defined.isSuccessor === true,
+      const after = await this.#require(scope, uuid, {
+        ...defined,
+        def: definition,
+        isLive: apply !== undefined,
+        deletesStorage: deletestorage || defined.isSuccessor === true,
         moved,
       });
       const isNew = uuid === "";
@@ -312,20 +323,31 @@ export class TokenLimits {
     return sizeMiB;
   }
 
-  /** The MiB of a scope's disks, attached or not, and of their snapshots and backups. */
-  async #space(scope: LimitedScope, mayBeOld: boolean) {
-    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
-    const sizes = new Map((await this.#o.ownedDisks(scope)).map(({ path, sizeMiB }) => [path, sizeMiB]));
-    const definitions = await this.#read(vms, mayBeOld, scope.limits ?? {});
-    for (const def of definitions.values()) {
-      for (const { path, size } of allDisks(def).filter(this.#isCounted)) sizes.set(path, size);
-    }
+  /** The meter: the MiB of a scope's disks, attached or not, and of their snapshots and backups. */
+  async #space(scope: LimitedScope, mayBeOld: boolean, known?: Definitions) {
+    const definitions = known ?? await this.#read(this.#vmsIn(scope), mayBeOld, scope.limits ?? {});
+    const left = this.#o.countsOnlyManaged ? [] : await this.#o.ownedDisks(scope);
+    const scopeDisks = this.#disksOf(definitions, new Map(left.map(({ path, sizeMiB }) => [path, sizeMiB])));
+    const { attached, detached } = diskUse(scopeDisks);
     return {
       definitions,
-      disks: sum(sizes.values()) + this.#claimedDisksMiB(scope, definitions),
+      scopeDisks,
+      disks: attached + detached + this.#claimedDisksMiB(scope, definitions),
+      detached,
       backups: await this.#backupsMiB(scope, mayBeOld),
       ...await this.#snapshotsOf(scope, definitions, mayBeOld),
     };
+  }
+
+  #vmsIn(scope: VmScope): readonly VmEntry[] {
+    return [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+  }
+
+  #disksOf(definitions: Definitions, left: DiskSizes = new Map()): ScopeDisks {
+    const attached = definitions.entries().map(([vm, def]) =>
+      [vm.uuid, sizesOf(this.#isCounted, def)] as const
+    );
+    return { attached: new Map(attached), left };
   }
 
   /** What the changes under way add to the disks of these VMs, or make for new ones. */
@@ -362,32 +384,14 @@ export class TokenLimits {
   }
 
   /**
-   * @param change the VM, or empty for a new one, and its new definition, if it gets one
-   * @returns what the VM is to have
+   * @param uuid empty for a new VM
+   * @param change undefined for a start
+   * @returns what the VM is to count with while it changes
    */
-  async #require(
-    scope: LimitedScope,
-    {
-      uuid,
-      definition,
-      isLive = false,
-      isRestored = false,
-      deletestorage = false,
-      moved = {},
-      snapshotsMiB = 0,
-    }: {
-      readonly snapshotsMiB?: number;
-      readonly moved?: Transfer;
-      readonly deletestorage?: boolean;
-      readonly isRestored?: boolean;
-      /** Whether the VM may have a guest while it is changed. */
-      readonly isLive?: boolean;
-      readonly uuid: string;
-      readonly definition?: Vmdef;
-    },
-  ): Promise<Amounts> {
+  async #require(scope: LimitedScope, uuid: string, change?: VmChange): Promise<Amounts> {
+    const { def: definition, isLive = false, isRestored = false } = change ?? {};
     const { limits = {} } = scope;
-    const vms = [...this.#o.vms()].filter((vm) => isInScope(vm, scope));
+    const vms = this.#vmsIn(scope);
     const needsDefinitions = limits.memory !== undefined || limits.disk !== undefined;
     // Disks can grow without a new definition.
     const mayBeOld = definition === undefined || limits.disk === undefined;
@@ -422,39 +426,62 @@ export class TokenLimits {
     }
     const others = withClaims(new Map(vms.map((vm) => [vm.uuid, has(vm)])), scope.claims);
     others.delete(uuid);
-    // Detached disks, snapshots, backups, images and uploads keep their space, but never prevent a start.
-    const owned = definition && limits.disk !== undefined ? await this.#o.ownedDisks(scope) : [];
-    const stored = definition && limits.disk !== undefined ? await this.#storedMiB(scope, moved) : 0;
-    const { snapshots } = definition && limits.disk !== undefined
-      ? await this.#snapshotsOf(scope, definitions, false)
-      : { snapshots: 0 };
-    const detached = detachedMiB(
-      this.#isCounted,
-      owned,
-      definitions.values(),
-      changed && definitions.get(changed),
-      this.#o.countsOnlyManaged ? undefined : definition,
-      deletestorage,
-    );
-    for (const what of AMOUNTS) {
+    for (const what of AMOUNTS.filter((what) => what !== "disk")) {
       const limit = limits[what];
-      const isDisk = what === "disk";
-      const requested = after[what] - before[what] +
-        (isDisk ? detached.after - detached.before + snapshotsMiB : 0);
+      const requested = after[what] - before[what];
       if (limit === undefined || definition && requested <= 0) continue;
       const ofVms = before[what] + sum(others.values().map((amounts) => amounts[what]));
-      if (isDisk) {
-        const backups = definition ? await this.#backupsMiB(scope, false) : 0;
-        requireRoom(scope, requested, {
-          "disks": ofVms,
-          "detached disks": detached.before,
-          snapshots,
-          backups,
-          [FILES]: stored,
-        });
-      } else if (ofVms + requested > limit) throw quotaExceeded(what, { limit, requested, used: { ofVms } });
+      if (ofVms + requested > limit) throw quotaExceeded(what, { limit, requested, used: { ofVms } });
     }
+    if (limits.disk === undefined) return after;
+    const withoutOwn = {
+      ...scope,
+      claims: scope.claims.filter((claim) => claim.kind !== "vm" || claim.uuid !== uuid),
+    };
+    if (change) {
+      const requested = await this.#requireDisks(withoutOwn, definitions, change);
+      return { ...after, disk: Math.max(after.disk, before.disk + requested) };
+    }
+    // Detached disks, snapshots, backups, images and uploads keep their space, but never prevent a start.
+    const { attached } = diskUse(this.#disksOf(definitions));
+    requireRoom(scope, 0, { disks: attached + this.#claimedDisksMiB(withoutOwn, definitions) });
     return after;
+  }
+
+  /** Returns the MiB by which a change moves the meter. @throws VirtxError limit_exceeded */
+  async #requireDisks(scope: LimitedScope, definitions: Definitions, change: VmChange): Promise<number> {
+    const { uuid, def, moved, deletesStorage, replaced = [], snapshotsMiB = 0 } = change;
+    const { scopeDisks, disks, detached, snapshots, backups } = await this.#space(scope, false, definitions);
+    const [vm, old] = definitions.entries().find(([vm]) => vm.uuid === uuid) ?? [];
+    const sizes = sizesOf(this.#isCounted, def, old);
+    const leaving = (old ? allDisks(old) : []).filter((disk) =>
+      this.#isCounted(disk) && !sizes.has(disk.path)
+    );
+    // Snapshots follow a disk that moves, and end with a VM that is replaced.
+    const isMoved = ({ path }: Disk): boolean =>
+      allDisks(def).some((disk) => disk.source === path && !disk.backup);
+    const retained = vm && !change.isSuccessor && !scope.ignoresSnapshots
+      ? await this.#snapshots.retaining(vm, leaving.filter((disk) => !isMoved(disk)))
+      : { paths: [], sizeMiB: 0 };
+    const isFreed = (disk: Disk): boolean =>
+      this.#o.countsOnlyManaged ||
+      ownsStorage(disk) && (deletesStorage || replaced.includes(disk.path)) &&
+        !retained.paths.includes(disk.path);
+    const before = diskUse(scopeDisks);
+    const after = diskUse(
+      withVmDisks(scopeDisks, uuid, sizes, leaving.filter(isFreed).map(({ path }) => path)),
+    );
+    const requested = after.attached + after.detached - before.attached - before.detached + retained.sizeMiB +
+      (scope.ignoresSnapshots ? 0 : snapshotsMiB);
+    if (requested <= 0) return requested;
+    requireRoom(scope, requested, {
+      "disks": disks - detached,
+      "detached disks": detached,
+      snapshots,
+      backups,
+      [FILES]: await this.#storedMiB(scope, moved),
+    });
+    return requested;
   }
 
   /** A definition whose existing disks have their real sizes, unless it enlarges them. */
@@ -498,28 +525,6 @@ export class TokenLimits {
   }
 }
 
-/** The size of a token's detached disks before and after one of its VMs changes from `old` to `next`. */
-function detachedMiB(
-  isCounted: (disk: Disk) => boolean,
-  owned: Awaited<ReturnType<TokenLimitsOptions["ownedDisks"]>>,
-  vms: Iterable<Vmdef>,
-  old: Vmdef | undefined,
-  next: Vmdef | undefined,
-  deletestorage: boolean,
-): { readonly before: number; readonly after: number } {
-  if (next === undefined) return { before: 0, after: 0 };
-  const counted = (def: Vmdef) => allDisks(def).filter(isCounted);
-  const sizes = new Map(owned.map(({ path, sizeMiB }) => [path, sizeMiB]));
-  const total = () => sum(sizes.values());
-  for (const { path } of [...vms].flatMap(counted)) sizes.delete(path);
-  const before = total();
-  for (const disk of old ? counted(old) : []) {
-    if (!(deletestorage && ownsStorage(disk))) sizes.set(disk.path, disk.size);
-  }
-  for (const { path } of counted(next)) sizes.delete(path);
-  return { before, after: total() };
-}
-
 function sum(sizes: IteratorObject<number>): number {
   return sizes.reduce((total, size) => total + size, 0);
 }
@@ -557,13 +562,18 @@ function largest(one: Amounts, two: Amounts): Amounts {
 }
 
 /** @param before the definition so far, for the sizes of disks that the new one does not state */
+function sizesOf(isCounted: (disk: Disk) => boolean, definition: Vmdef, before?: Vmdef): DiskSizes {
+  const earlier = new Map(before && allDisks(before).map(({ path, size }) => [path, size]));
+  const disks = allDisks(definition).filter(isCounted);
+  return new Map(disks.map(({ path, size }) => [path, Math.max(size, earlier.get(path) ?? 0)]));
+}
+
+/** @param before see {@link sizesOf} */
 function amountsOf(isCounted: (disk: Disk) => boolean, definition: Vmdef, before?: Vmdef): Amounts {
-  const sizes = new Map(before && allDisks(before).map(({ path, size }) => [path, size]));
   return {
     vms: 1,
     vcpus: vcpus(definition.cpudef),
     memory: definition.memory.total,
-    disk: allDisks(definition).filter(isCounted)
-      .reduce((sum, { path, size }) => sum + Math.max(size, sizes.get(path) ?? 0), 0),
+    disk: totalMiB(sizesOf(isCounted, definition, before)),
   };
 }

@@ -18,7 +18,6 @@ import type {
   PoolList,
   PortForward,
   TrackedOperation,
-  TrashList,
   VmBottlenecks,
 } from "../../model/api.gen.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -68,7 +67,7 @@ const WITHOUT_VMS = `
 /** Pages, streams and VMs of no host cannot be filtered afterwards. The document is the same for all. */
 const BY_HANDLER = `
   VmList Events BackupList VmBackupList RemoteVmList KeptDiskList KeptDiskPair OpenApi
-  ClusterSnapshotList Search`;
+  ClusterSnapshotList Search TrashList`;
 
 const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
   HostDomains: itemsBy("uuid"),
@@ -98,10 +97,6 @@ const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
   ProblemList: ({ items }: ClusterProblemList, view) => ({
     items: items.filter(({ subject }) => subject.kind === "vm" && view.hasVm(subject.uuid))
       .map(({ objects: _, ...problem }) => problem),
-  }),
-  TrashList: (list: TrashList, view) => ({
-    ...list,
-    items: list.items.filter(({ vm, name, host, custom = [] }) => view.hasVm(vm, { name, host, custom })),
   }),
   HostFigures: (figures: HostFigures, view) => ({
     ...figures,

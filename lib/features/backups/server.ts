@@ -82,6 +82,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
   addRoutes(api, service) {
     const { endpoints, tracking, inventory, vms, scheduling, definitionOf, signer, catchUp, clock } = api;
     const { objects, offsite, vaults } = service;
+    const owners = api.data?.owners;
     const runsJobs = (host: string): boolean => api.peerOf(host)?.capabilities.has("backup_jobs") ?? true;
     const allAnnounceRenames = (): boolean =>
       [...inventory.hosts()].every(({ uuid }) =>
@@ -94,7 +95,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       service,
       isOlder: (host) => lacksCapability(api, host, JOB_VMS_CAPABILITY),
     });
-    addBackupOperations(endpoints, { service, tracking, inventory, allAnnounceRenames });
+    addBackupOperations(endpoints, { service, tracking, inventory, owners, allAnnounceRenames });
     addProtectionOperation(api, service);
     addRestoreOperations(endpoints, {
       service,
@@ -103,6 +104,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       inventory,
       definitionOf,
       scheduling,
+      owners,
       requireEverywhere,
     });
     addBackupJobOperations(endpoints, {

@@ -373,6 +373,8 @@ export class Changes {
   /** @param others see {@link #othersOf}; needed for a change that recovery found */
   async #finish(change: Change, others = NOBODY): Promise<ChangeOutcome> {
     const { storage, registry, owners, holders } = this.#o;
+    // First, so that the data of a deleted VM is never without its owner.
+    await this.#o.lastOwners?.vmOwners?.follow(change, others !== NOBODY);
     if (change.newXml === undefined) {
       try {
         await this.#libvirt.release(change);

@@ -29,9 +29,17 @@ import { whyLocksMiss } from "../leases/lease_plan.ts";
 import type { TrashUseCases, UndeleteOptions } from "../interfaces/use_cases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LinkedClones } from "../ownership/linked_clones.ts";
+import type { VmOwners } from "../ownership/vm_owners.ts";
 import { deletedState } from "./deleted_state.ts";
 import { Generations } from "./generations.ts";
-import { pathsForName, renamedXml, type Renaming, xmlWithLeftDisks, xmlWithoutNics } from "./undeleted_vm.ts";
+import {
+  pathsForName,
+  renamedXml,
+  type Renaming,
+  xmlWithLeftDisks,
+  xmlWithoutNics,
+  xmlWithTags,
+} from "./undeleted_vm.ts";
 import type { UndoOptions } from "./undo.ts";
 import { hasLocalVariables } from "./variables.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
@@ -40,7 +48,7 @@ import { showDomain } from "../../domain_xml/show.ts";
 import { subjectOf } from "../associations/associations.ts";
 import type { Succession } from "../associations/succession.ts";
 import { undeletion, type UndeletionOptions } from "../associations/undeletion.ts";
-import { allDisks, isWritten, outlivesVm } from "../../model/vm.ts";
+import { allDisks, type CustomField, isWritten, outlivesVm } from "../../model/vm.ts";
 import {
   allWarnings,
   type Message,
@@ -63,6 +71,7 @@ export interface DeletedVmsOptions extends UndeletionOptions {
   readonly inventory: Inventory;
   readonly registry: Registry;
   readonly lastOwners?: LeftDiskRecords | undefined;
+  readonly vmOwners?: Pick<VmOwners, "of" | "tagsFor"> | undefined;
   readonly remoteVms: Pick<RemoteVms, "obstacles">;
   /** Definitions with passwords of VMs that this host deleted, by entry. */
   readonly secrets: SecretDefinitions;
@@ -260,10 +269,13 @@ export class DeletedVms implements TrashUseCases {
     info: TrashInfo,
     { name, remove_nets: macs = [] }: UndeleteOptions,
   ): Promise<UndeletePlan> {
-    const { inventory, storage, context } = this.#o;
+    const { inventory, storage, context, vmOwners } = this.#o;
     const { changes, warnings } = await this.#leftDisks(info, name !== undefined);
+    // It may have come back from a backup since, and changed hands.
+    const owner = await vmOwners?.of(info.vm);
+    const retag = (custom: readonly CustomField[]) => vmOwners?.tagsFor(custom, owner) ?? custom;
     const trimmed = (xml: string): string =>
-      xmlWithLeftDisks(xmlWithoutNics(xml, macs, context), changes, context);
+      xmlWithLeftDisks(xmlWithoutNics(xmlWithTags(xml, retag, context), macs, context), changes, context);
     const asItWas = { stored: info, uuid: info.vm, target: undefined, edited: trimmed, warnings };
     if (info.xml === undefined) {
       if (name === undefined && macs.length === 0) return asItWas;

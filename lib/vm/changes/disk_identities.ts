@@ -131,7 +131,7 @@ class Identification {
     );
     const { items, notes } = pairKeptDisks(
       { name, stack: "", teams: this.#teams, labels },
-      free.map((disk) => ({ ...disk, name, stack: "" })),
+      free.map((disk) => ({ ...disk, name, stack: "", teams: this.#teams })),
     );
     const handover = handOver(def, items);
     // They only name disks of this VM.

@@ -6,6 +6,7 @@ import { withMovedDisks } from "../../domain_xml/copies/moved_disks.ts";
 import { readTree } from "../../domain_xml/copies/snapshots.ts";
 import { editDomainXml } from "../../domain_xml/edit/edit.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
+import { parseSummary } from "../../domain_xml/summary.ts";
 import { inherited, withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
@@ -23,7 +24,8 @@ import type { TrashedFile, TrashInfo } from "../../storage/trash_info.ts";
 import { withoutNics } from "../../model/definition/without_nics.ts";
 import { withDiskHistory } from "../../domain_xml/disk_history.ts";
 import { editWithEarlierDisks } from "../../domain_xml/edit/earlier_disks.ts";
-import { allDisks } from "../../model/vm.ts";
+import { allDisks, type CustomField } from "../../model/vm.ts";
+import { isSameData } from "../../std/json.ts";
 import type { LeftDisks } from "./left_disks.ts";
 
 type Paths = Readonly<Record<string, string>>;
@@ -96,6 +98,19 @@ export function xmlWithoutNics(xml: string, macs: readonly string[], context: Re
   if (macs.length === 0) return xml;
   const { def } = parseDomainXml(xml);
   return editDomainXml(xml, withRemovedSettings(withoutNics(def, macs), def), context(def.firmware));
+}
+
+/** The definition of a deleted VM with other tags. */
+export function xmlWithTags(
+  xml: string,
+  retag: (custom: readonly CustomField[]) => readonly CustomField[],
+  context: Renaming["context"],
+): string {
+  const earlier = parseSummary(xml).custom;
+  const custom = retag(earlier);
+  if (isSameData(custom, earlier)) return xml;
+  const { def } = parseDomainXml(xml);
+  return editDomainXml(xml, { ...def, custom }, context(def.firmware));
 }
 
 /** Follows the disks that have moved, and leaves out the others. @throws VirtxError conflict: none is left */

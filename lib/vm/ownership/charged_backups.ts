@@ -4,6 +4,7 @@ import { usedMiB } from "../../model/storage/backup.ts";
 import { mapConcurrently } from "../../std/concurrently.ts";
 import { PARALLEL_READS } from "../../storage/backups/backup_history.ts";
 import type { BackupStore, StoredBackup } from "../../storage/backups/backup_store.ts";
+import type { VmOwners } from "./vm_owners.ts";
 
 /** A deleted VM gets no new backups, unless it comes back in between. */
 const RECHECK_MS = 600_000;
@@ -18,6 +19,7 @@ export class ChargedBackups {
     store: BackupStore,
     scope: VmScope,
     vmOf: (uuid: string) => Scoped | undefined,
+    owners: Pick<VmOwners, "ofAll">,
   ): Promise<number> {
     const found: StoredBackup[][] = [];
     for (const pool of (await store.probe()).answering) {
@@ -34,8 +36,11 @@ export class ChargedBackups {
       found.push((await mapConcurrently(PARALLEL_READS, [...await store.vms([pool])], chargedOf)).flat());
     }
     const backups = await store.describe(found.flat());
+    const last = await owners.ofAll(backups.map(({ vm }) => vm));
     return usedMiB(
-      backups.filter(({ vm, vmdef, charged }) => isInScope(vmOf(vm) ?? { ...vmdef, ...charged }, scope)),
+      backups.filter(({ vm, vmdef, charged }) =>
+        isInScope(vmOf(vm) ?? last.get(vm) ?? { ...vmdef, ...charged }, scope)
+      ),
     );
   }
 }

@@ -4,6 +4,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
 import { diskPathProblem, diskRef, needsLease, supports } from "../../model/storage/disk_ref.ts";
 import { deviceKey, imageKey } from "../../model/storage/lease_key.ts";
+import type { Generation } from "../../registry/generations.ts";
 import type { LastOwner, LastOwnerRecords } from "../../registry/ownership.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { settlesWithin } from "../../std/timeout.ts";
@@ -14,10 +15,11 @@ import { allDisks, type CustomField, outlivesVm } from "../../model/vm.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { ignoring } from "../../model/error.ts";
 import { teamsOf } from "../../model/access/teams.ts";
-import type { VmScope } from "../../model/access/vm_scope.ts";
+import { isInScope, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
 import type { KeptDisk } from "../../model/api.gen.ts";
 import { stackOf } from "../../model/stack.ts";
 import type { Clock } from "../../std/clock.ts";
+import type { VmOwners } from "./vm_owners.ts";
 
 /** A pool that hangs must not keep a VM from losing a disk there. */
 const IDENTIFY_MS = 10_000;
@@ -27,6 +29,17 @@ const EARLIER_OWNERS_MAX = 16;
 
 type FoundDisk = DiskIdentity & Pick<LastOwner, "mark">;
 
+/** A record with the name and the tags that its VM has now, or had last. */
+export interface OwnedDisk extends LastOwner {
+  /** The host of that VM, which need not be the one that has the disk. */
+  readonly vmHost: string;
+}
+
+/** Whether a detached disk belongs to a scope. */
+export function isDiskInScope({ name, custom, vmHost: host }: OwnedDisk, scope: VmScope): boolean {
+  return isInScope({ name, custom, host }, scope);
+}
+
 /** Dependencies of {@link LastOwners}. */
 export interface LastOwnersOptions {
   readonly records: LastOwnerRecords;
@@ -34,21 +47,27 @@ export interface LastOwnersOptions {
   readonly hostUuid: string;
   /** Those of all tokens and groups, which say what a team is. */
   readonly scopes?: () => readonly (VmScope | undefined)[];
+  readonly vmOwners?: VmOwners;
   readonly clock?: Clock;
   readonly log: Logger;
 }
 
 /**
- * Remembers which VM last wrote to a detached disk. A failed write is only logged: a full storage must not
- * prevent a deletion, and a disk without a record is closed to all scoped tokens.
+ * Remembers which VM last wrote to a detached disk; {@link VmOwners} says whose that VM is. A failed write is
+ * only logged: a full storage must not prevent a deletion, and a disk without a record is closed to all
+ * scoped tokens.
  */
 export class LastOwners {
   readonly #o: LastOwnersOptions;
-  /** The records by key and generation, as {@link owned} last saw them. */
+  /** The records by key and generation, as {@link all} last saw them. */
   #seen: ReadonlyMap<string, LastOwner | undefined> = new Map();
 
   constructor(options: LastOwnersOptions) {
     this.#o = options;
+  }
+
+  get vmOwners(): VmOwners | undefined {
+    return this.#o.vmOwners;
   }
 
   /**
@@ -81,17 +100,23 @@ export class LastOwners {
   }
 
   /** The records of the disks that wait for a successor, unless those are known to be gone. */
-  async kept(matches: (owner: LastOwner) => boolean = () => true): Promise<readonly LastOwner[]> {
+  async kept(matches: (owner: OwnedDisk) => boolean = () => true): Promise<readonly OwnedDisk[]> {
     const { records, log } = this.#o;
-    const found: LastOwner[] = [];
+    const all: { readonly key: string; readonly record: Generation<LastOwner>; readonly owner: LastOwner }[] =
+      [];
     await forEachConcurrently(READS_AT_ONCE, await records.keys(), async (key) => {
       // Not at a glance: another host may just have deleted the VM.
       const record = await records.read(key).catch(ignoring("conflict"));
-      if (!record?.value?.kept || !matches(record.value)) return;
-      const owner = record.value;
+      if (record?.value?.kept) all.push({ key, record, owner: record.value });
+    });
+    const vms = await this.#o.vmOwners?.ofAll(all.map(({ owner }) => owner.vm));
+    const found: OwnedDisk[] = [];
+    await forEachConcurrently(READS_AT_ONCE, all, async ({ key, record, owner }) => {
+      const owned = ownedBy(owner, vms?.get(owner.vm));
+      if (!matches(owned)) return;
       const disk = await this.#lookAt(owner);
       if (disk === "gone") return;
-      found.push(owner);
+      found.push(owned);
       if (
         disk?.mark === undefined ||
         (disk.identity === owner.identity && disk.mark.modified === owner.mark?.modified)
@@ -104,7 +129,7 @@ export class LastOwners {
   }
 
   /** {@link kept}, as the API shows them. */
-  async keptDisks(matches: (owner: LastOwner) => boolean): Promise<readonly KeptDisk[]> {
+  async keptDisks(matches: (owner: OwnedDisk) => boolean): Promise<readonly KeptDisk[]> {
     return (await this.kept(matches)).map(({ path, id, kept, sizeMiB, vm, name, custom, host, mark }) => ({
       path,
       ...id !== undefined && { id },
@@ -168,14 +193,19 @@ export class LastOwners {
     });
   }
 
-  /** The record for a path, whatever is there now. */
+  /** The record for a path as it was written, whatever is there now. */
   async recorded(path: string): Promise<LastOwner | undefined> {
     if (diskPathProblem(path)) return undefined;
     return (await this.#o.records.read(this.#key(path)))?.value;
   }
 
   /** The owner of the disk that `host` has at a path. Undefined if another disk has taken its place. */
-  async find(path: string, host: string): Promise<LastOwner | undefined> {
+  async find(path: string, host: string): Promise<OwnedDisk | undefined> {
+    const owner = await this.#find(path, host);
+    return owner && ownedBy(owner, await this.#o.vmOwners?.of(owner.vm));
+  }
+
+  async #find(path: string, host: string): Promise<LastOwner | undefined> {
     const { storage, hostUuid } = this.#o;
     const owner = await this.recorded(path);
     if (owner === undefined) return undefined;
@@ -193,21 +223,37 @@ export class LastOwners {
   }
 
   /** The matching records of files and volumes that this host still finds. A VM may have them again. */
-  async owned(matches: (owner: LastOwner) => boolean): Promise<readonly LastOwner[]> {
-    const { records, hostUuid, log } = this.#o;
-    const seen = new Map<string, LastOwner | undefined>(), found: LastOwner[] = [];
+  async owned(matches: (owner: OwnedDisk) => boolean): Promise<readonly OwnedDisk[]> {
+    const { vmOwners, hostUuid, log } = this.#o;
+    const all = await this.all();
+    const vms = await vmOwners?.ofAll(all.map(({ vm }) => vm));
+    const found: OwnedDisk[] = [];
+    await forEachConcurrently(READS_AT_ONCE, all, async (record) => {
+      const { path } = record;
+      const owner = ownedBy(record, vms?.get(record.vm));
+      if (!matches(owner) || (needsLease(path) && !supports(path, "create"))) return;
+      // One absent pool must not block all tokens.
+      const isThere = await this.#find(path, hostUuid)
+        .catch(unlessDefect(log, "cannot find the last owner of a disk", { path }));
+      if (isThere) found.push(owner);
+    });
+    return found;
+  }
+
+  /** All records as they were written, except damaged ones. */
+  async all(): Promise<readonly LastOwner[]> {
+    const { records, log } = this.#o;
+    const seen = new Map<string, LastOwner | undefined>();
     await forEachConcurrently(READS_AT_ONCE, await records.keys(), async (key) => {
       const version = `${key}/${await records.glance(key)}`;
-      // One damaged record or absent pool must not block all tokens.
-      await (async () => {
-        const owner = this.#seen.has(version) ? this.#seen.get(version) : (await records.read(key))?.value;
-        seen.set(version, owner);
-        if (!owner || !matches(owner) || (needsLease(owner.path) && !supports(owner.path, "create"))) return;
-        if (await this.find(owner.path, hostUuid)) found.push(owner);
-      })().catch(unlessDefect(log, "cannot read the last owner of a disk", { key }));
+      if (this.#seen.has(version)) seen.set(version, this.#seen.get(version));
+      else {
+        await records.read(key).then((record) => seen.set(version, record?.value))
+          .catch(unlessDefect(log, "cannot read the last owner of a disk", { key }));
+      }
     });
     this.#seen = seen;
-    return found;
+    return [...seen.values()].filter((owner) => owner !== undefined);
   }
 
   async #each(paths: readonly string[], task: (path: string, key: string) => Promise<void>): Promise<void> {
@@ -246,6 +292,10 @@ export class LastOwners {
       .catch(unlessDefect(log, "cannot identify a disk", { path }));
     return await settlesWithin(IDENTIFY_MS, found) && await found || undefined;
   }
+}
+
+function ownedBy(record: LastOwner, vm: Scoped = record): OwnedDisk {
+  return { ...record, name: vm.name, custom: vm.custom, vmHost: vm.host ?? record.host };
 }
 
 /** The next record of a path. If it is for the same file, it remembers who had that before. */

@@ -12,12 +12,12 @@ import type { Files } from "../../posix/files.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { CLUSTER_DEFAULTS } from "../../registry/defaults.ts";
-import type { LastOwner } from "../../registry/ownership.ts";
 import { measureImage, toMiB } from "../../storage/image.ts";
 import type { Replacement } from "../../storage/trash_info.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
-import type { LastOwners } from "./last_owners.ts";
+import type { LastOwners, OwnedDisk } from "./last_owners.ts";
+import type { VmOwners } from "./vm_owners.ts";
 import { ChargedBackups } from "./charged_backups.ts";
 
 /** Dependencies of {@link StoredData}. */
@@ -25,6 +25,7 @@ export interface StoredDataOptions {
   readonly storage: Pick<Storage, "backups" | "images" | "trash" | "disks">;
   readonly files: Files;
   readonly lastOwners: LastOwners;
+  readonly vmOwners: VmOwners;
   readonly defaults: Pick<ClusterObjects<Defaults>, "of">;
 }
 
@@ -34,9 +35,11 @@ export interface TrashedData {
   readonly replaced?: Replacement | undefined;
   /** The UUID of its VM. */
   readonly vm: string;
-  /** That VM as it was recorded, if it was. */
+  /** UTC milliseconds. */
+  readonly deletedAt: number;
+  /** Whose it is, if that is known. */
   readonly owner: Scoped | undefined;
-  /** Undefined if only disks were deleted. */
+  /** With the tags of its present teams. Undefined if only disks were deleted. */
   readonly def: Vmdef | undefined;
   /** The virtual size of each file in MiB, by its original path. */
   readonly sizes: ReadonlyMap<string, number>;
@@ -53,18 +56,22 @@ export class StoredData {
     this.#o = options;
   }
 
+  get owners(): Pick<VmOwners, "of" | "ofAll" | "tagsFor"> {
+    return this.#o.vmOwners;
+  }
+
   /** See {@link LastOwners.find}. */
-  disk(path: string, host: string): Promise<LastOwner | undefined> {
+  disk(path: string, host: string): Promise<OwnedDisk | undefined> {
     return this.#o.lastOwners.find(path, host);
   }
 
   /** See {@link LastOwners.owned}. */
-  disks(matches: (owner: LastOwner) => boolean): Promise<readonly LastOwner[]> {
+  disks(matches: (owner: OwnedDisk) => boolean): Promise<readonly OwnedDisk[]> {
     return this.#o.lastOwners.owned(matches);
   }
 
   /** See {@link LastOwners.keptDisks}. */
-  keptDisks(matches: (owner: LastOwner) => boolean): Promise<readonly KeptDisk[]> {
+  keptDisks(matches: (owner: OwnedDisk) => boolean): Promise<readonly KeptDisk[]> {
     return this.#o.lastOwners.keptDisks(matches);
   }
 
@@ -88,24 +95,33 @@ export class StoredData {
     return (await this.#o.defaults.of(CLUSTER_DEFAULTS)).offers ?? [];
   }
 
-  /** The definition in a backup, or undefined if there is no such backup. */
-  async backup(vm: string, name: string): Promise<Vmdef | undefined> {
+  /** The definition in a backup and its time, or undefined if there is no such backup. */
+  async backup(
+    vm: string,
+    name: string,
+  ): Promise<{ readonly def: Vmdef; readonly taken: number } | undefined> {
     const store = await this.#o.storage.backups();
     const found = await onStorage(msg`Cannot read the backup`, () => store.find(vm, name)).catch(
       ignoring("not_found", "invalid"),
     );
-    return found && storedVmdef(found.manifest.vmdef);
+    const def = storedVmdef(found?.manifest.vmdef);
+    return found && def && { def, taken: found.manifest.taken };
   }
 
   /** See {@link ChargedBackups.sizeMiB}. */
   async backupsMiB(scope: VmScope, vmOf: (uuid: string) => Scoped | undefined): Promise<number> {
     const store = await this.#o.storage.backups();
-    return await onStorage(msg`Cannot measure the backups`, () => this.#charged.sizeMiB(store, scope, vmOf));
+    return await onStorage(
+      msg`Cannot measure the backups`,
+      () => this.#charged.sizeMiB(store, scope, vmOf, this.owners),
+    );
   }
 
-  /** A deleted VM as its latest backup and the trash have recorded it. */
+  /** Who may own a UUID. Without a record, its latest backup and the trash may disagree. */
   async lastSeen(vm: string): Promise<readonly Scoped[]> {
     const { storage } = this.#o;
+    const owner = await this.owners.of(vm);
+    if (owner) return [owner];
     const backups = await onStorage(
       msg`Cannot list the backups`,
       async () => (await storage.backups()).list(vm),
@@ -131,6 +147,11 @@ export class StoredData {
     return onStorage(msg`Cannot read the image`, () => this.#o.storage.images.owner(name));
   }
 
+  /** When an image of an owner was added, in UTC milliseconds. Undefined if there is none. */
+  async imageAdded(name: string, owner: string): Promise<number | undefined> {
+    return (await this.#o.storage.images.list([owner])).find((image) => image.name === name)?.added;
+  }
+
   /** The uploaded files of these owners by path, and their images by name, with the MiB that they take. */
   async transferred(owners: readonly string[]): Promise<ReadonlyMap<string, number>> {
     const { images } = this.#o.storage;
@@ -146,7 +167,8 @@ export class StoredData {
     const { storage, files, lastOwners } = this.#o;
     const { info, images = [] } = (await storage.trash.list()).find((entry) => entry.id === id) ?? {};
     if (info === undefined) return undefined;
-    const { vm, host, xml } = info;
+    const { vm, host, xml, deletedAt } = info;
+    const owner = await this.owners.of(vm);
     const sizes = new Map<string, number>();
     for (const { n, path, sizeBytes } of info.files) {
       const image = images.find((image) => image.endsWith(`/${n}`));
@@ -161,9 +183,31 @@ export class StoredData {
       const tree = ifReadable(() => readTree(xml));
       const lengthMiB = (file: string) => toMiB(info.files.find(({ path }) => path === file)?.sizeBytes ?? 0);
       const snapshotsMiB = tree ? (await layerSpace(tree, [], lengthMiB)).held : 0;
-      return def && { vm, owner: { ...def, host }, def, sizes, snapshotsMiB };
+      return def && {
+        vm,
+        deletedAt,
+        owner: owner ?? { ...def, host },
+        def: { ...def, custom: this.owners.tagsFor(def.custom, owner) },
+        sizes,
+        snapshotsMiB,
+      };
     }
     const last = info.files[0] && await lastOwners.recorded(info.files[0].path);
-    return { vm, owner: last?.vm === vm ? last : undefined, def: undefined, sizes, replaced: info.replaced };
+    const recorded = last?.vm === vm ? last : undefined;
+    return { vm, deletedAt, owner: owner ?? recorded, def: undefined, sizes, replaced: info.replaced };
   }
+}
+
+/** The VMs that have backups, detached disks or entries in the trash. Undefined if a pool hangs. */
+export async function vmsWithData(
+  { storage, lastOwners }: Pick<StoredDataOptions, "storage" | "lastOwners">,
+): Promise<ReadonlySet<string> | undefined> {
+  const store = await storage.backups();
+  const { answering, hung } = await store.probe();
+  if (hung.length > 0) return undefined;
+  return new Set([
+    ...await store.vms(answering),
+    ...(await lastOwners.all()).map(({ vm }) => vm),
+    ...(await storage.trash.list()).flatMap(({ info }) => info?.vm ?? []),
+  ]);
 }

@@ -9,6 +9,7 @@ import { unknownVm } from "../../../model/error_texts.ts";
 import { stackOf } from "../../../model/stack.ts";
 import type { CustomField as Tag, Vmdef } from "../../../model/vm.ts";
 import { disksLeftBy } from "../../../model/definition/kept_disks.ts";
+import { isDiskInScope } from "../../../vm/ownership/last_owners.ts";
 import type { StoredData } from "../../../vm/ownership/stored_data.ts";
 import { int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
@@ -67,13 +68,9 @@ export function addKeptDiskOperations(
       disk.host === "" || inventory.host(disk.host) !== undefined;
     const disks = await endpoints.onStorage(
       msg`list the kept disks`,
-      () => data.keptDisks((owner) => !scope || isInScope(owner, scope)),
+      () => data.keptDisks((owner) => !scope || isDiskInScope(owner, scope)),
     );
-    // A detached disk follows its VM through a rename, so it does not pass to a new VM with the old name.
-    return disks.filter(isVisible).map((disk) => ({
-      ...disk,
-      name: inventory.vm(disk.vm)?.name ?? disk.name,
-    }));
+    return disks.filter(isVisible);
   }
 
   async function leftByPredecessor(uuid: string, scope: VmScope | undefined): Promise<readonly KeptDisk[]> {

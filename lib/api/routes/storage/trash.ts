@@ -1,7 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { maySee, visibleHosts } from "../../../model/access/principal.ts";
+import { maySee, privateScope, visibleHosts } from "../../../model/access/principal.ts";
+import { isInScope, type VmScope } from "../../../model/access/vm_scope.ts";
+import type { TrashedVm } from "../../../model/api.gen.ts";
 import { msg } from "../../../model/message.ts";
 import type { TrashUseCases } from "../../../vm/interfaces/use_cases.ts";
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
+import type { StoredData } from "../../../vm/ownership/stored_data.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { TrashUndoQuery } from "../../schema/queries.ts";
@@ -15,8 +19,28 @@ import {
   TrashUndoSchema,
 } from "../../schema/trash.ts";
 
+interface TrashServices {
+  readonly endpoints: Endpoints;
+  readonly inventory: Pick<Inventory, "vm">;
+  readonly data?: StoredData | undefined;
+}
+
 /** Operations on deleted VMs whose storage can still be restored. */
-export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): void {
+export function addTrashOperations(
+  { endpoints, inventory, data }: TrashServices,
+  trash: TrashUseCases,
+): void {
+  /** The entries for a scoped user. They get the tags of their present teams, by which clients offer them. */
+  async function asOwned(entries: readonly TrashedVm[], scope: VmScope): Promise<readonly TrashedVm[]> {
+    const owners = await data?.owners.ofAll(entries.flatMap(({ vm }) => vm || []));
+    return entries.flatMap((entry) => {
+      const { vm, name, host, custom = [] } = entry;
+      const owner = inventory.vm(vm) ?? owners?.get(vm);
+      if (scope.private && !isInScope(owner ?? { name, host, custom }, scope)) return [];
+      return owner && data ? { ...entry, custom: data.owners.tagsFor(custom, owner) } : entry;
+    });
+  }
+
   endpoints.add({
     id: "TrashList",
     access: "viewer",
@@ -26,8 +50,9 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
     summary: "List deleted VMs and disks that can be restored",
     description: "Any host answers from the shared storage.",
     query: TrashListQuery,
-    // Another host would not know which hosts the user may see.
-    at: ({ query: { host }, exchange }) => visibleHosts(exchange.principal) ? undefined : host,
+    // Another host would not know what the user may see.
+    at: ({ query: { host }, exchange: { principal } }) =>
+      visibleHosts(principal) || privateScope(principal) ? undefined : host,
     isFiltered: true,
     answers: { 200: { description: "The trash", schema: TrashListSchema } },
     failures: ["not_found", "storage", "unavailable", "timeout"],
@@ -36,7 +61,11 @@ export function addTrashOperations(endpoints: Endpoints, trash: TrashUseCases): 
       msg`list the trash`,
       () => trash.list(({ vm, name }) => vm === (query.vm ?? vm) && name === (query.vmname ?? name)),
     );
-    const items = all.filter(({ host }) => maySee(exchange.principal, host));
+    const { principal } = exchange;
+    const visible = all.filter(({ host }) => maySee(principal, host));
+    const items = principal?.kind === "user" && principal.scope
+      ? await endpoints.onStorage(msg`list the trash`, () => asOwned(visible, principal.scope ?? {}))
+      : visible;
     return respondJson(200, { hours: trash.hours, items });
   });
 

@@ -32,6 +32,7 @@ import type { BackupOwners, BackupQuery } from "../server/listing.ts";
 import type { BackupUseCases, LazyBackups } from "../server/use_cases.ts";
 import type { TeamAccess } from "../../../api/pipeline/operation.ts";
 import { isInScope } from "../../../model/access/vm_scope.ts";
+import type { VmOwners } from "../../../vm/ownership/vm_owners.ts";
 import { backupQuotaOf } from "../../../api/pipeline/exchange.ts";
 
 /** The most that one request reads. It is held in memory. */
@@ -181,6 +182,7 @@ export function addBackupOperations(
     readonly service: LazyBackups;
     readonly tracking: Tracking;
     readonly inventory: Pick<Inventory, "vm" | "vms" | "hosts">;
+    readonly owners?: Pick<VmOwners, "of" | "ofAll" | "tagsFor"> | undefined;
     /** Whether every host tells the others when a VM's backups change their name. */
     readonly allAnnounceRenames: () => boolean;
   },
@@ -199,12 +201,24 @@ export function addBackupOperations(
     const isPartial = partial === "true";
     const { vm: wanted = () => true } = query;
     const view = TeamView.of(user, o.inventory);
-    const isOwn = ({ vm, vmdef }: Backup): boolean => view?.hasVm(vm, vmdef) ?? true;
-    // Only its backups tell whose a deleted VM was.
+    const owned = async (backups: readonly Backup[]): Promise<readonly Backup[]> => {
+      const { owners } = o;
+      if (user?.kind !== "user" || user.scope === undefined) return backups;
+      const vms = await use("list backups", async () => await owners?.ofAll(backups.map(({ vm }) => vm)));
+      // Clients tell by these tags what a team may restore.
+      return backups.flatMap(({ vmdef, ...backup }) => {
+        const owner = vms?.get(backup.vm);
+        const custom = owners?.tagsFor(vmdef.custom, owner) ?? vmdef.custom;
+        return view?.hasVm(backup.vm, owner ?? vmdef) === false
+          ? []
+          : { ...backup, vmdef: { ...vmdef, custom } };
+      });
+    };
+    // For a deleted VM without a record, only its backups tell whose it was.
     const gone = view && deletedAmong(wanted, o.inventory);
     const ofDeleted = gone &&
       await use("list backups", (all) => all.page({ vm: gone, isPartial, signal: query.signal }));
-    const ownDeleted = new Set(ofDeleted ? ofDeleted.items.filter(isOwn).map(({ vm }) => vm) : []);
+    const ownDeleted = new Set(ofDeleted ? (await owned(ofDeleted.items)).map(({ vm }) => vm) : []);
     const isVisible = (vm: string): boolean =>
       maySee(user, o.inventory.vm(vm)?.host ?? "") && (!view || view.hasVm(vm) || ownDeleted.has(vm));
     // Filtered first, so that no cursor names a VM that the user may not see.
@@ -218,7 +232,7 @@ export function addBackupOperations(
       (all) => Promise.all([all.page({ ...query, vm, isPartial }), all.outOfSight(view ? vm : wanted)]),
     );
     const unread = [...new Set([...missing, ...unseen])];
-    const shown = items.filter(isOwn);
+    const shown = await owned(items);
     return respondJson(200, {
       missing: isPartial || unread.length > 0 ? unread : undefined,
       items: shown,
@@ -233,8 +247,8 @@ export function addBackupOperations(
       { scope = {} }: User,
     ): Promise<boolean> {
       const { items } = await use("list backups", (all) => all.page({ vm, name }));
-      const live = o.inventory.vm(vm);
-      const owners = live ? [live] : items.map(({ vmdef }) => vmdef);
+      const present = o.inventory.vm(vm) ?? await use("list backups", async () => await o.owners?.of(vm));
+      const owners = present ? [present] : items.map(({ vmdef }) => vmdef);
       if (owners.length === 0 || !owners.every((owner) => isInScope(owner, scope))) return false;
       if (items.length === 0) throw new VirtxError("no_such_backup", msg`There is no backup ${name}`);
       if (items.every(({ charged }) => charged)) return true;

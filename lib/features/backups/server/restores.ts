@@ -29,6 +29,7 @@ import {
 import type { ChangeOutcome, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag, type Precondition } from "../../../vm/local/definition_tag.ts";
 import type { OperationControl, WorkflowControl } from "../../../vm/operations/operation_handle.ts";
+import type { VmOwners } from "../../../vm/ownership/vm_owners.ts";
 import type { LazyBackups } from "./use_cases.ts";
 import { type DiskStream, STREAMS_CAPABILITY } from "../../../model/disk_stream.ts";
 import type { LiveRestores } from "./live_restores.ts";
@@ -57,6 +58,7 @@ export interface RestoreVerdict extends DefinitionVerdict {
 export interface RestoresOptions {
   readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "workflows">;
   readonly service: Pick<LazyBackups, "backups"> & { liveRestores(): Promise<Pick<LiveRestores, "plan">> };
+  readonly owners?: Pick<VmOwners, "of" | "tagsFor"> | undefined;
   /** @throws VirtxError conflict: a host lacks the capability */
   readonly requireEverywhere?: (capability: string, what: string) => void;
 }
@@ -87,7 +89,10 @@ export class Restores {
     this.#o = options;
   }
 
-  /** @throws VirtxError no_such_backup; conflict: it is damaged; storage */
+  /**
+   * The backup has the tags of the VM's present teams, so that a restore does not undo a hand-over.
+   * @throws VirtxError no_such_backup; conflict: it is damaged; storage
+   */
   async source(vm: string, name: string): Promise<RestoreSource> {
     const all = await this.#o.service.backups();
     // A pool that hangs only matters if the backup may be in it. The full list then fails with the reason.
@@ -97,7 +102,10 @@ export class Restores {
     if (backup === undefined) throw new VirtxError("no_such_backup", msg`VM ${vm} has no backup ${name}`);
     const backups = isComplete(backup) ? named : (await all.page({ vm, isPartial: true })).items;
     requireIntact(backup, backups, backup.vmdef.name);
-    return { backup, backups };
+    const { owners } = this.#o;
+    const { vmdef } = backup;
+    const custom = owners?.tagsFor(vmdef.custom, await owners.of(vm)) ?? vmdef.custom;
+    return { backup: { ...backup, vmdef: { ...vmdef, custom } }, backups };
   }
 
   async checkInPlace(uuid: string, request: InPlaceRequest): Promise<RestoreVerdict> {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import { respondJson } from "../../../http/respond.ts";
+import { allWarnings } from "../../../model/message.ts";
 import { bridgeOf } from "../../../model/network.ts";
 import { NetworkName } from "../../../wire/nics.ts";
 import { byName } from "../../../std/by_name.ts";
@@ -190,7 +191,11 @@ export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrant
       summary: `Create a managed network${rest}`,
       query: Replacing,
       body: { schema: NetworkOptions, example: { subnet: "10.77.0.0/24" } },
-    }, (all, { name, body }, how) => all.setNetwork(valid(NetworkName, name), body, how));
+    }, async (all, { name, body }, how) =>
+      allWarnings([
+        await all.setNetwork(valid(NetworkName, name), body, how),
+        how.defersReferences ? undefined : grants.missingTeams(body.users),
+      ]));
     routes.addChange({
       id: `Firewall${id}`,
       kind: FIREWALLS,

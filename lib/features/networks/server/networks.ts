@@ -108,6 +108,19 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
     return originsOf([], undefined, tagsIn(tags), [...groups.values()]);
   }
 
+  async namingTeam(team: string): Promise<readonly string[]> {
+    const all = await this.o.networks.all(() => undefined);
+    return [...all.values()].filter(({ users }) => users.includes(`team:${team}`)).map(({ name }) => name)
+      .sort();
+  }
+
+  async dropTeam(network: string, team: string): Promise<void> {
+    await this.o.networks.change(
+      network,
+      (now) => now && { ...now, users: now.users.filter((user) => user !== `team:${team}`) },
+    );
+  }
+
   async hasFirewall(group: string): Promise<boolean> {
     return await this.o.firewalls.find(group) !== undefined;
   }

@@ -52,8 +52,9 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     id: "TeamHandOverPlan",
     method: "post",
     path: "/teams/{name}/plan",
-    summary: "Find out whether more VMs fit into a team's quota",
-    description: "They count together, with their snapshots, backups and detached disks. " +
+    summary: "Find out what handing VMs to a team would mean",
+    description: "It warns of what cannot follow them, and if they exceed its quota together with their " +
+      "snapshots, backups and detached disks. " +
       "VmTag hands a VM over, and its dry run has the other effects.",
     body: { schema: HandOverOptionsSchema, example: { vms: [] } },
     readsOnly: true,
@@ -79,7 +80,9 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     // An older host would not count the others' changes, and as a CA holder erase the teams.
     requireOnAllHosts(api, capability, "use teams");
     await grants.requireGrantable(body.scope);
+    const warning = all.has(name) ? undefined : await grants.inheritedBy(name);
     await all.set(name, body, by, mode);
+    return warning;
   });
 
   addObjectChange(endpoints, {
@@ -87,8 +90,15 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     id: "TeamDelete",
     method: "delete",
     summary: "Delete a team that has no members",
-    description: "Its VMs keep their tag, and its images stay until an administrator deletes them.",
+    description: "Its VMs keep their tag, and its images stay until an administrator deletes them. " +
+      "Managed networks lose it as a user.",
     target: ({ name }) => name,
     failures: [...FAILURES, "not_found"],
-  }, ({ name }, mode) => teams().delete(name, mode));
+  }, async ({ name }, mode) => {
+    // The networks come first, so that a deletion that is interrupted can be repeated.
+    await teams().delete(name, { ...mode, isDryRun: true });
+    const warning = await grants.forgetTeam(name, mode);
+    if (!mode.isDryRun) await teams().delete(name, mode);
+    return warning;
+  });
 }

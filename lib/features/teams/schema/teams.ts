@@ -34,5 +34,5 @@ export const HandOverOptionsSchema = z.strictObject({
 }).openapi("HandOverOptions");
 
 export const HandOverPlanSchema = z.object({
-  warnings: z.array(text("A limit that the team would exceed, or what cannot be measured")),
+  warnings: z.array(text("What goes with the VMs, what cannot, or a limit that the team would exceed")),
 }).openapi("HandOverPlan");

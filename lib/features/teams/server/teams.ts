@@ -46,6 +46,10 @@ export class Teams {
     }));
   }
 
+  has(name: string): boolean {
+    return this.#o.access.list.current.teams?.some((team) => team.name === name) ?? false;
+  }
+
   /** @throws VirtxError no_such_team */
   get(name: string): { readonly stored: StoredTeam; readonly team: Team } {
     const list = this.#o.access.list.current;

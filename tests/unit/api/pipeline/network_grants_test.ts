@@ -341,3 +341,23 @@ Deno.test("a VM's counters and packet log do not reveal the peers of other teams
   const hidden = { group: "web", rule: "tcp:5432@(hidden)", peer_hidden: true, packets: 2 };
   assert.deepEqual(shown, { nics: [{ rules: [own, hidden] }], log: [own, hidden, byDefault] });
 });
+
+Deno.test("a network's users pass to no later team of the same name, and a missing team is named", async () => {
+  await using scene = await teamScene();
+  const { admin } = scene;
+  const warningOf = async (line: string, body?: unknown) => {
+    const { status, text, headers } = await admin.send(line, body);
+    assert.ok(status < 300, text);
+    return headers;
+  };
+  const users = async () => (await admin.does("GET /networks/lan")).users;
+  const named = ["team:blue", "team:red*", "ci"];
+  assert.match(await warningOf("POST /networks/lan", { users: named }), /no team called \W+blue\W+;/);
+  assert.match(await warningOf("PUT /teams/blue", {}), /already name it as a user: lan/);
+  assert.doesNotMatch(await warningOf("PUT /networks/lan", { users: named }), /no team/);
+  assert.match(await warningOf("DELETE /teams/blue?dry_run=true"), /removed from the users .*: lan/);
+  assert.deepEqual(await users(), named);
+  await admin.does("DELETE /teams/blue");
+  assert.deepEqual(await users(), ["team:red*", "ci"]);
+  assert.doesNotMatch(await warningOf("PUT /teams/blue", {}), /lan/);
+});

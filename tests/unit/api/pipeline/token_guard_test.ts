@@ -314,7 +314,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     await admin.does(`DELETE /vms/${uuid}`);
   });
 
-  await t.step("an old backup does not give a former owner the VM's UUID", async () => {
+  await t.step("an old backup gives a former owner neither the VM's UUID nor its data", async () => {
     const uuid = await red.does("POST /vms", defined("red-old", disk(file("old"), NEW)));
     const { name } = await red.does(`POST /vms/${uuid}/backups`);
     await admin.does(`PUT /vms/${uuid}`, defined("other", disk(file("old"))));
@@ -323,7 +323,7 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     const body = defined("red-old", disk(file("back"), { ...NEW, backup: `${uuid}/${name}/0` }));
     await red.isRefused("POST /vms", { ...body, uuid });
     await red.isRefused(`POST /vms/${uuid}/backups/restore`, { backup: name });
-    await red.does("POST /vms?dry_run=true", body);
+    await red.isRefused("POST /vms?dry_run=true", body);
   });
 
   await t.step("a restore counts as the create or update that it performs", async () => {
