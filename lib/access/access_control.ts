@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OIDC_SETTINGS, TOKENS } from "../model/access/kinds.ts";
+import { normalLoginName } from "../model/access/login_name.ts";
 import { guardedEdit, type Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
 import type { OidcSettings } from "../model/access/oidc.ts";
@@ -89,9 +90,9 @@ export class AccessControl implements AsyncDisposable {
   static async open(options: AccessControlOptions): Promise<AccessControl> {
     const users = new Map<string, KnownUser>();
     const people = new People(options);
-    const list = await SharedList.open(options, ({ revoked, ca, oidc, devices = [] }) => {
+    const list = await SharedList.open(options, ({ revoked, ca, oidc, loginRules, devices = [] }) => {
       users.clear();
-      people.follow(oidc);
+      people.follow(oidc, loginRules?.ssoSecondFactor);
       options.onDevices?.(devices);
       options.credentials.revoke(new Map(revoked.map(({ host, until }) => [host, until])), ca?.rejoined);
     });
@@ -243,6 +244,11 @@ export class AccessControl implements AsyncDisposable {
         throw new VirtxError("token_exists", `${who} has this name`);
       }
       if (rival) throw new VirtxError("token_exists", `the token "${rival.name}" has this certificate`);
+      const lookalike = proof.account &&
+        list.tokens.find((other) => other.account && normalLoginName(other.name) === normalLoginName(name));
+      if (lookalike) {
+        throw new VirtxError("token_exists", `there is a user "${lookalike.name}", and logins ignore case`);
+      }
       token = withTeamScope(list, token);
       guardedEdit(mode, TOKENS.name, undefined, () => token);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));

@@ -40,6 +40,12 @@ const Token = z.object({
 const AccountState = z.looseObject({
   /** Set until the person has chosen a password. */
   invitation: z.object({ hash: Sha256, expires: Time }).optional(),
+  /** Who has made the invitation. Earlier versions did not record that. */
+  invitedBy: z.string().optional(),
+  /** Set if the invitation only replaces the password. */
+  keepsSecondFactor: z.boolean().optional(),
+  /** Nobody can log in to it, or use its invitation. */
+  disabled: z.boolean().optional(),
   /** A session is only valid with this value, so a new one ends all of them. */
   epoch: z.string(),
   /** The sessions that were ended one by one, until they would have expired. */
@@ -153,6 +159,17 @@ const Oidc = z.object({
     : settings
 );
 
+/** Stricter rules for logins. They are off by default, since each would break some program. */
+const LoginRules = z.looseObject({
+  /** Credentials and the rules for logins can only be changed right after a login to an account. */
+  reauthentication: z.boolean().optional(),
+  /** A TOTP code only works in its own 30 s, and a recovery code only if it is known to be unused. */
+  strictCodes: z.boolean().optional(),
+  /** An ID token needs one of these values in `amr` or `acr`. */
+  ssoSecondFactor: z.array(z.string()).readonly().optional(),
+});
+export type LoginRules = Readonly<z.output<typeof LoginRules>>;
+
 const List = z.object({
   /** The UUID of the cluster. */
   cluster: Uuid,
@@ -168,6 +185,7 @@ const List = z.object({
   certified: z.array(CertifiedToken).optional(),
   accounts: z.array(AccountToken).optional(),
   requiresSecondFactor: z.boolean().optional(),
+  loginRules: LoginRules.optional(),
   teams: z.array(Team.optional().catch(undefined)).optional(),
   revoked: z.array(RevokedHost),
   /** Ignored if a later version has changed it: the rest of the list still counts. */
@@ -190,6 +208,7 @@ export interface AccessList {
   readonly revoked: readonly RevokedHost[];
   /** Whether browsers are refused API tokens, which have no second factor. */
   readonly requiresSecondFactor?: boolean | undefined;
+  readonly loginRules?: LoginRules | undefined;
   /** Undefined if people cannot log in by OpenID Connect. */
   readonly oidc?: OidcSettings | undefined;
   /** Patterns of the block devices that VMs may use on every host. */
@@ -254,6 +273,7 @@ export function readSignedList(
     ...(list.writes && { writes: list.writes }),
     ...(list.teams && { teams: list.teams.filter((team) => team !== undefined) }),
     ...(list.requiresSecondFactor && { requiresSecondFactor: true }),
+    ...(list.loginRules && { loginRules: list.loginRules }),
     ...(oidc && { oidc }),
     ...(devices && { devices }),
     ...(list.snapshotQuotas && { snapshotQuotas: list.snapshotQuotas }),

@@ -259,6 +259,11 @@ export const PROBLEM_CODES = {
     "virtxd cannot listen on its port",
     msg`Check the host's addresses, and whether another program uses the port`,
   ],
+  login_codes_wrong: [
+    "warning",
+    "Wrong codes follow the right password",
+    msg`Ask the account's owner. If it was somebody else, the password is stolen: run [virtx user reset]`,
+  ],
   login_failures: [
     "warning",
     "Many logins are failing",

@@ -86,10 +86,17 @@ export class SecretWriter {
     }, mode);
   }
 
-  /** Changes an account and its secret together, so that a crash leaves neither without the other. */
-  async changeAccount(what: string, edit: (list: AccessList) => AccountEdit, mode?: Mode): Promise<void> {
+  /**
+   * Changes an account and its secret together, so that a crash leaves neither without the other.
+   * @param edit also gets the present secret of an account, by its ID
+   */
+  async changeAccount(
+    what: string,
+    edit: (list: AccessList, secretOf: (id: string) => string | undefined) => AccountEdit,
+    mode?: Mode,
+  ): Promise<void> {
     await this.#change(what, (opened, before) => {
-      const { list, id, value } = edit(before);
+      const { list, id, value } = edit(before, (id) => readable(opened.values).get(ACCOUNT_SECRET + id));
       const name = ACCOUNT_SECRET + id;
       // A CA holder of an earlier version erases accounts, and leaves their secrets.
       const wanted = new Set(list.tokens.map((token) => ACCOUNT_SECRET + token.id));

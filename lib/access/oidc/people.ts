@@ -29,6 +29,8 @@ const ID_TOKEN = /^JWT$/i;
 
 interface Issuer {
   readonly settings: OidcSettings;
+  /** An ID token needs one of these values in `amr` or `acr`, unless there are none. */
+  readonly secondFactor: readonly string[];
   readonly keys: IssuerKeys;
   flow?: CodeFlow;
 }
@@ -63,12 +65,17 @@ export class People implements Disposable {
   }
 
   /** Uses these settings from now on. If they are new, everybody is checked again. */
-  follow(settings: OidcSettings | undefined): void {
-    if (JSON.stringify(settings) === JSON.stringify(this.#issuer?.settings)) return;
+  follow(settings: OidcSettings | undefined, secondFactor: readonly string[] = []): void {
+    const followed = [this.#issuer?.settings, this.#issuer?.secondFactor];
+    if (JSON.stringify([settings, secondFactor]) === JSON.stringify(followed)) return;
     this.#issuer?.keys[Symbol.dispose]();
     this.#known.clear();
     this.#issuer = settings &&
-      { settings, keys: new IssuerKeys({ url: settings.keys, clock: this.#clock, log: this.#log }) };
+      {
+        settings,
+        secondFactor,
+        keys: new IssuerKeys({ url: settings.keys, clock: this.#clock, log: this.#log }),
+      };
   }
 
   /** Names where the client secret is. The cluster's secrets are opened after the list with the settings. */
@@ -135,7 +142,7 @@ export class People implements Disposable {
 
   /** @throws errors of the library; VirtxError denied, unavailable */
   async #check(token: string, issuer: Issuer): Promise<KnownPerson> {
-    const { settings, keys } = issuer;
+    const { settings, secondFactor, keys } = issuer;
     const { idToken = "", accessToken } = tokensIn(token) ?? {};
     const { errors, jwtVerify } = await import("jose");
     const options = {
@@ -157,6 +164,10 @@ export class People implements Disposable {
     const { aud, azp = [aud].flat().join(), exp = 0, iat = 0 } = claims;
     if (azp !== settings.client) throw new VirtxError("denied", "it was made for another client");
     if (!ID_TOKEN.test(protectedHeader.typ ?? "JWT")) throw new VirtxError("denied", "it is not an ID token");
+    const methods = [claims.amr, claims.acr].flat();
+    if (secondFactor.length > 0 && !secondFactor.some((value) => methods.includes(value))) {
+      throw new VirtxError("denied", `neither its amr nor its acr has ${secondFactor.join(" or ")}`);
+    }
     const closes = (iat + LIFE_S) * 1_000;
     const times = { expires: Math.min(exp * 1_000, closes), closes };
     if (accessToken === undefined || claims[settings.claim] !== undefined) {

@@ -10,6 +10,7 @@ export type OperandKind =
   | "backup-targets"
   | "networks"
   | "notify"
+  | "users"
   | "vaults";
 
 /** The role that an action needs, and the operand that a message may leave implied. */
@@ -103,6 +104,7 @@ export const REMEDY_ACTIONS = {
   "trash empty --all": ["admin"],
   "trash list": ["viewer"],
   "trash restore": ["operator"],
+  "user reset": ["admin", "users"],
   "vault accept": ["admin", "vaults"],
   "vault invite": ["admin"],
   "vault list": ["admin"],

@@ -81,6 +81,20 @@ Deno.test("every other token is refused, and the log says why", async () => {
   }
 });
 
+Deno.test("an ID token needs the required second factor in amr or acr, also if it was accepted before", async () => {
+  await using issuer = await OidcIssuer.start();
+  using host = hostOf(issuer);
+  const { people } = host;
+  const weak = await issuer.token({ amr: ["pwd"], acr: "1" });
+  assert.ok(await userOf(people, weak));
+  people.follow(issuer.settings, ["otp", "gold"]);
+  for (const token of [weak, await issuer.token()]) assert.equal(await userOf(people, token), undefined);
+  assert.match(String(host.lines.at(-1)?.fields.reason), /neither its amr nor its acr has otp or gold/);
+  for (const claims of [{ amr: ["pwd", "otp"] }, { acr: "gold" }]) {
+    assert.ok(await userOf(people, await issuer.token(claims)));
+  }
+});
+
 Deno.test("a new key of the issuer is found, but strangers do not make a host ask all the time", async () => {
   await using issuer = await OidcIssuer.start();
   using host = hostOf(issuer);

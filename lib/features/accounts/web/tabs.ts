@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
+import { rowButton } from "../../../page/remedies/kinds.ts";
 import { OwnAccount } from "./own_account.tsx";
 import { INVITE_USER, Users } from "./users.tsx";
 
 export const TABS: FeatureTabs = {
+  remedies: { "user reset": rowButton("Reset user", "access/users", "Reset") },
   tabs: [{
     path: "access/users",
     before: "access/sso",
