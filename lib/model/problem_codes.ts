@@ -437,6 +437,11 @@ export const PROBLEM_CODES = {
     "No backups arrive in the vault",
     msg`Check the source and its backup jobs, then run [virtx vault pull]`,
   ],
+  visitor_credentials: [
+    "warning",
+    "Visitors have left credentials",
+    msg`Remove those that you do not know with [virtx token revoke] or [virtx user delete], and replace the others`,
+  ],
   vm_at_both_sites: [
     "critical",
     "VM exists at both sites",
