@@ -63,6 +63,11 @@ export function openScheduling(
     if (last !== undefined && !/"phase":"(drained|resumed)"/.test(last)) await (await scheduler()).drains();
   };
   inBackground(continueDrain().catch((error) => logFailure(log, "error", "cannot continue a drain", error)));
+  held.use(parts.vms.primitives.owed.onStopRequest((vm) => {
+    if (!loaded && !parts.hostSettings.cachedOf(hostUuid).maintenance) return;
+    scheduler().then((one) => one.drains()).then((drains) => drains.leaveOff(vm))
+      .catch((error) => logFailure(log, "warn", "cannot record a stop in the drain", error, { vm }));
+  }));
   periodicJobs(held, { timeScale, log })(15_000, "continue the rolling reboot", async () => {
     const reboot = rollingReboot.cached.get(LAST_REBOOT);
     const fault = reboot && faultOf(reboot, clock());

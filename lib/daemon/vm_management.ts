@@ -167,6 +167,7 @@ export async function openVms(
           .filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(capability) === false)
           .map(({ def }) => def.name),
       signs: new SignsOfLife(tree),
+      debtFile: directories.stateFile(hostUuid, "owed.json"),
       rekeyRecords: context.rekeyRecords,
       migrations: new MigrationRecords({ tree, hostUuid, log, seal: seals?.journal, health, fault }),
       others: askedHosts(parts),
@@ -182,6 +183,7 @@ export async function openVms(
       fault,
     }),
   );
+  await vms.primitives.owed.open();
   held.use(files.onReturn(() => vms.storageReturned()));
   held.use(mount.onReturn(() => vms.storageReturned()));
 
@@ -268,5 +270,7 @@ export async function recoverVms(
       // Batches send requests, so the API resumes them.
       await operations.settle((...interrupted) => vms.resumeOperation(...interrupted), ({ op }) =>
         op !== "VmBatch");
+      // Last, so that the workflows that go on start their guests themselves.
+      await vms.primitives.owed.recover("start");
     }));
 }

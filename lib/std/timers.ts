@@ -16,6 +16,18 @@ export const systemTimers: Timers = {
   },
 };
 
+/** Waits for `ms` milliseconds on these timers. @throws the signal's reason if it aborts before that */
+export async function sleep(timers: Timers, ms: number, signal: AbortSignal): Promise<void> {
+  signal.throwIfAborted();
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const wake = (): void => resolve();
+  using _timer = timers.after(ms, wake);
+  signal.addEventListener("abort", wake);
+  await promise;
+  signal.removeEventListener("abort", wake);
+  signal.throwIfAborted();
+}
+
 /** A number from 0 up to, but not including, 1; Math.random in the daemon. */
 export type Random = () => number;
 

@@ -17,6 +17,7 @@ import type { LocalVms } from "./local/local_vms.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
 import type { Streams } from "./streams/streams.ts";
 import { hasStreamMark } from "../domain_xml/copies/streams.ts";
+import type { OwedGuests } from "./owed/owed_guests.ts";
 
 interface DiskRecoveryOptions {
   readonly monitor: Pick<HostMonitor, "domain" | "domains">;
@@ -28,6 +29,7 @@ interface DiskRecoveryOptions {
   readonly hooks: VmHooks;
   readonly streams: Pick<Streams, "resume" | "review">;
   readonly thaws: Pick<Thaws, "follow">;
+  readonly owed: Pick<OwedGuests, "attempted">;
   readonly log: Logger;
   readonly health?: Health | undefined;
 }
@@ -84,11 +86,12 @@ export class DiskRecovery {
     }
   }
 
-  /** @param thawing resumes the guest if a crash has left it paused, which the other work needs */
+  /** The work needs a guest that a crash has left paused to run again. `thawing` sees to that for 0.6.0. */
   async #finish({ uuid, xml }: LocalDomain, thawing: Promise<void> | undefined): Promise<void> {
     const { vms, hooks, health, log } = this.#o;
     this.#busy.add(uuid);
     try {
+      await this.#o.owed.attempted(uuid, "resume");
       await thawing;
       for (const cleanup of hooks.diskCleanups) {
         if (cleanup.isNeeded(xml)) await cleanup.run(uuid);

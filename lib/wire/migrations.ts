@@ -13,6 +13,9 @@ import * as z from "./zod.ts";
 
 /** Messages between the two hosts of a migration. */
 
+/** Where a host passes on the start that it owes a VM which has migrated. */
+export const OWED_START_PATH = "/cluster/migrations/{uuid}/start";
+
 /** The longest list that is accepted from another host. */
 const ITEMS_MAX = 1_000;
 

@@ -64,6 +64,7 @@ const ARRIVALS = {
     }),
   lookAt: () => Promise.resolve({ presence: "incoming" as const, persistent: true, migrating: true }),
   resumeArrived: () => Promise.resolve(),
+  oweStart: () => Promise.resolve(),
   discardLeftover: () => Promise.resolve(),
   receiveChunk: () => Promise.resolve(),
   arrivingDisks: () => Promise.resolve(),

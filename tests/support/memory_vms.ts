@@ -34,6 +34,8 @@ import { type AgentTask, NO_REPORT, type VmAddresses } from "../../lib/model/gue
 import { Workflows } from "../../lib/vm/workflows/workflows.ts";
 import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
+import { systemTimers } from "../../lib/std/timers.ts";
+import { NOTHING_OWED } from "./nothing_owed.ts";
 
 const NO_STATS = {
   cpu_utilization: 0,
@@ -99,6 +101,8 @@ export class MemoryVms implements VmUseCases {
   readonly workflows = new Workflows({
     closing: new AbortController().signal,
     clock: Date.now,
+    timers: systemTimers,
+    owed: NOTHING_OWED,
     what: (uuid, verb) => `${verb} VM "${this.#inventory.vm(uuid)?.name ?? uuid}"`,
     guestOf: (uuid) => {
       const vm = this.#inventory.vm(uuid);

@@ -35,6 +35,8 @@ import { TestDriverHost } from "./test_driver.ts";
 import { RemoteVms } from "../../lib/vm/ownership/remote_vms.ts";
 import { RESERVATIONS } from "../../lib/registry/reservations.ts";
 import { SAVED_ASSOCIATIONS, SavedAssociations } from "../../lib/registry/saved_associations.ts";
+import type { Timers } from "../../lib/std/timers.ts";
+import type { OtherHosts } from "../../lib/vm/interfaces/other_hosts.ts";
 
 type VmsWithBackups = VmService & { readonly backupService: BackupService };
 
@@ -87,6 +89,8 @@ export class VmHost implements AsyncDisposable {
       readonly wipesLuns?: boolean;
       readonly health?: Health;
       readonly clock?: () => number;
+      readonly timers?: Timers;
+      readonly others?: OtherHosts;
       readonly associations?: (shared: SharedStorage, host: string) => readonly AssociationProvider[];
       readonly haRecords?: (shared: SharedStorage) => HaRecords;
     } = {},
@@ -117,6 +121,7 @@ export class VmHost implements AsyncDisposable {
     });
     const forBackups = backupServices(shared, monitor.uuid);
     const clock = more.clock ?? systemClock;
+    const debtFile = resources.use(await TempDir.create()).at("owed.json");
     const startVms = () => {
       const hooks = new VmHooks();
       hooks.associations.push(...more.associations?.(shared, monitor.uuid) ?? []);
@@ -148,6 +153,9 @@ export class VmHost implements AsyncDisposable {
         peers,
         health: more.health,
         wipesLuns: more.wipesLuns,
+        debtFile,
+        timers: more.timers,
+        others: more.others,
         clock,
         log,
         fault,

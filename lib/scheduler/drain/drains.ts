@@ -18,7 +18,7 @@ import { inBackground } from "../../std/background.ts";
 import { listed } from "../../std/listed.ts";
 import { Mutex } from "../../std/mutex.ts";
 import { type DrainFile, withVms } from "./drain_file.ts";
-import { Evacuation, inOrder, isOff, waiting } from "./evacuation.ts";
+import { Evacuation, giveBack, inOrder, isOff, waiting } from "./evacuation.ts";
 import { Failback } from "./failback.ts";
 import { changedEntry, Job } from "./job.ts";
 import type { DrainedHost } from "./ports.ts";
@@ -145,6 +145,13 @@ export class Drains implements Disposable {
     return this.report();
   }
 
+  /** A user has stopped a VM, so neither the drain nor the resume starts it. */
+  async leaveOff(vm: string): Promise<void> {
+    const { file } = this.#o;
+    const entry = file.drain?.vms.find((entry) => entry.vm === vm && entry.interrupted);
+    if (file.drain && entry) await file.write(withVms(file.drain, [{ ...entry, interrupted: false }]));
+  }
+
   /** The work also begins if the file cannot be written, so that it ends with that problem. */
   async #begin(drain: Drain): Promise<void> {
     try {
@@ -220,7 +227,7 @@ export class Drains implements Disposable {
     let problem = "";
     try {
       await job.until(() => host.others.areKnown, JOIN_MS);
-      // After a long absence of virtxd, nobody expects anything to be shut down or started any more.
+      // After a long absence of virtxd, nobody expects anything to be shut down or moved any more.
       const limitMs = job.leftMs + GRACE_MS;
       if (limitMs > 0) await Promise.race([work(job), host.pause(limitMs, job.signal)]);
     } catch (error) {
@@ -230,6 +237,8 @@ export class Drains implements Disposable {
     } finally {
       over.abort();
     }
+    signal.throwIfAborted();
+    for (const entry of job.drain.vms) await giveBack(job, entry);
     signal.throwIfAborted();
     const vms = job.drain.vms.map((entry) => this.#concluded(entry, job.drain.phase, problem || job.late));
     return { ...job.drain, vms, problem, ended: host.clock() };

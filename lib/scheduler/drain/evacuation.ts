@@ -68,6 +68,7 @@ export class Evacuation {
       if (entry.interrupted) held.use(this.#host.interrupt(entry.vm));
       entry = await this.#job.update(entry.vm, await this.#step(entry));
     }
+    await giveBack(this.#job, entry);
     const { vm, name, state, reason } = entry;
     this.#host.log.info("a drain is done with a VM", { vm, name, state, reason: reason || undefined });
   }
@@ -104,6 +105,7 @@ export class Evacuation {
     const end = this.#host.monotonic() + Math.min(SHUTDOWN_MS, job.leftMs);
     const leftMs = () => end - this.#host.monotonic();
     let failure: Message | undefined;
+    if (entry.interrupted) await this.#host.owe(vm);
     // A guest that is still booting misses the button, and a paused one cannot be asked.
     while (!isDown() && leftMs() > 0 && failure === undefined) {
       failure = await job.attempt(
@@ -137,6 +139,7 @@ export class Evacuation {
     const why = failure === undefined || reason.text.includes(failure.text)
       ? reason
       : msg`${reason}; when it was off: ${failure}`;
+    if (isOff(own) && !this.#job.isInterrupted(vm)) return { state: "off", host, reason: why };
     if (isOff(own) && permissionsOf(own, this.#job.drain.options).stayOff) {
       return { state: "stopped", host, reason: why };
     }
@@ -150,6 +153,7 @@ export class Evacuation {
   async #start(entry: DrainedVm): Promise<EntryChange> {
     const { vm } = entry;
     const reason = messageAt(entry, "reason");
+    if (!entry.interrupted) return { state: "moved" };
     const failure = await this.#job.start(vm, ATTEMPTS);
     if (failure === undefined) return { state: "restarted", interrupted: false };
     return { state: "stopped", reason: msg`${reason}; it did not start on its new host: ${failure}` };
@@ -269,6 +273,12 @@ export function inOrder(vms: readonly OwnVm[]): OwnVm[] {
   return vms.toSorted((a, b) =>
     Number(isOff(a)) - Number(isOff(b)) || a.memoryMiB - b.memoryMiB || a.name.localeCompare(b.name)
   );
+}
+
+/** Has a guest started again that the drain is done with, if it is still here and may not stay off. */
+export async function giveBack({ host, drain }: Job, { vm, interrupted }: DrainedVm): Promise<void> {
+  const own = interrupted && host.vm(vm);
+  if (own && !permissionsOf(own, drain.options).stayOff) await host.oweNow(vm);
 }
 
 /** The entry of a VM with which nothing has been done. */

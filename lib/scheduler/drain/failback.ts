@@ -48,6 +48,7 @@ export class Failback {
     const job = this.#job;
     const { host } = job;
     const { vm } = entry;
+    using _held = entry.interrupted ? host.interrupt(vm) : undefined;
     if (entry.state === "stopping") await job.until(() => isOff(host.vm(vm)), SHUTDOWN_MS);
     await job.until(() => !host.departures().has(vm) && !host.find(vm)?.isMoving);
     const at = host.find(vm)?.host;
@@ -55,7 +56,10 @@ export class Failback {
     const notMoved = at === host.uuid ? undefined : await this.#fetch(entry, at);
     // Whoever has moved it since has also decided whether it runs.
     const isOurs = at === host.uuid || at === entry.host;
-    const notStarted = entry.interrupted && isOurs ? await job.start(vm, this.#attempts) : undefined;
+    const isOwed = job.isInterrupted(vm) && isOurs;
+    // It may have come back from another host, or an earlier version may have shut it down.
+    if (isOwed && isOff(host.vm(vm))) await host.owe(vm);
+    const notStarted = isOwed ? await job.start(vm, this.#attempts) : undefined;
     const reason = allWarnings([notMoved, notStarted && msg`it did not start: ${notStarted}`]) ?? "";
     const state = notMoved !== undefined ? "away" : notStarted !== undefined ? "stopped" : "back";
     return { state, host: host.find(vm)?.host ?? at, reason, interrupted: notStarted !== undefined };

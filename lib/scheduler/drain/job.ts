@@ -91,6 +91,11 @@ export class Job {
     return after;
   }
 
+  /** Whether the drain has shut a guest down, and no user has stopped the VM since. */
+  isInterrupted(vm: string): boolean {
+    return this.drain.vms.some((entry) => entry.vm === vm && entry.interrupted);
+  }
+
   /** Waits until something is so, for at most `ms` milliseconds. Returns whether it is. */
   async until(isSo: () => boolean | Promise<boolean>, ms = Infinity): Promise<boolean> {
     for (const end = this.host.monotonic() + ms; !await isSo(); await this.host.pause(LOOK_MS, this.signal)) {
@@ -139,6 +144,7 @@ export class Job {
         if (isRefused && options.ignore_memory) return boot({ ignore_memory: true });
         throw error;
       });
+      await host.repaid(vm);
     });
   }
 }

@@ -52,8 +52,17 @@ export interface DrainedHost {
   ): Promise<readonly MigrationVerdict[]>;
   /** Resolves when the migration has begun. */
   migrate(vm: string, options: VmMigrateOptions, by: string): Promise<{ readonly ended: Promise<unknown> }>;
-  /** Until this is disposed, high availability does not take the end of the guest for its owner's wish. */
+  /**
+   * Until this is disposed, high availability does not take the end of the guest for its owner's wish, and
+   * nothing but the drain starts the VM.
+   */
   interrupt(vm: string): Disposable;
+  /** Has a VM started if the drain fails to: where the drain moves it, or here after the maintenance. */
+  owe(vm: string): Promise<void>;
+  /** Lets that start happen here during the maintenance, too. */
+  oweNow(vm: string): Promise<void>;
+  /** Ends that debt, since the guest runs again. */
+  repaid(vm: string): Promise<void>;
   shutDown(vm: string, force: 0 | 2, by: string): Promise<void>;
   start(vm: string, by: string): Promise<void>;
 }

@@ -2,6 +2,7 @@
 import { isSettled } from "../../cluster/inventory/claims.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { HostMonitor, LocalDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
@@ -30,10 +31,11 @@ export interface ThisHostOptions {
     | "migration"
     | "migrations"
     | "migrationTargets"
+    | "primitives"
     | "restarts"
   >;
   readonly operations: Pick<Operations, "run" | "list">;
-  readonly hypervisor: Pick<Hypervisor, "activeDomains">;
+  readonly hypervisor: Pick<Hypervisor, "activeDomains" | "qemuPid">;
   readonly hostSettings: Pick<HostSettingsRecords, "cachedOf">;
   readonly others: OtherHosts;
   readonly clock: Clock;
@@ -46,6 +48,7 @@ export function thisHost(
 ): DrainedHost {
   const operate = <T>(op: string, vm: string, by: string, work: (control: OperationControl) => Promise<T>) =>
     operations.run({ id: newIdOfHost(monitor.uuid), op, vm, by }, work);
+  const { owed } = vms.primitives;
   return {
     uuid: monitor.uuid,
     others,
@@ -76,6 +79,8 @@ export function thisHost(
         ? vms.migrationTargets(vm, { ...COLD_MIGRATION, migration_type: MigrationType.live, ...options })
         : vms.coldTargets(vm, options),
     async migrate(vm, options, by) {
+      using _held = owed.hold(vm, "start");
+      await owed.amend(vm, { isMoving: true });
       const { done, goesOn } = operate("VmMigrate", vm, by, async (control) => {
         const { ended } = await vms.migrate(vm, options, control);
         control.begun();
@@ -87,11 +92,21 @@ export function thisHost(
     interrupt(vm) {
       const held = new DisposableStack();
       held.use(vms.restarts.interrupt(vm));
+      held.use(owed.hold(vm, "start"));
       held.use(monitor.memory.hold(vm)); // so that it only moves to a host that can start it
       return held;
     },
-    shutDown: (vm, force, by) =>
-      operate("VmShutdown", vm, by, () => vms.restarts.shutDown(vm, force !== 0)).done,
+    async owe(vm) {
+      const xml = monitor.domain(vm)?.xml;
+      const guest = hypervisor.qemuPid(vm, xml && libvirtName(xml)) ?? 0;
+      await owed.owe(vm, { action: "start", job: "a drain", guest, mayStayOff: true });
+    },
+    oweNow: (vm) => owed.amend(vm, { mayStayOff: false }),
+    repaid: (vm) => owed.cancel(vm, "start"),
+    async shutDown(vm, force, by) {
+      if (force !== 0) await owed.amend(vm, { isForced: true });
+      await operate("VmShutdown", vm, by, () => vms.restarts.shutDown(vm, force !== 0)).done;
+    },
     start: (vm, by) => operate("VmBoot", vm, by, (control) => vms.boot(vm, { cloud_init: [] }, control)).done,
   };
 }

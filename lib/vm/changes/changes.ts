@@ -72,6 +72,7 @@ import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { readBack } from "./read_back.ts";
 import { promiseRoom } from "./promised_room.ts";
+import type { PauseOptions } from "../owed/pauses.ts";
 
 /** After an outage of the storage there may be many half-done changes, and one of them may hang. */
 const SETTLED_AT_ONCE = 8;
@@ -80,6 +81,7 @@ const SETTLED_AT_ONCE = 8;
 export interface ChangesOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "expectRefresh">;
+  readonly owed: PauseOptions["owed"];
   readonly storage: Pick<
     Storage,
     | "disks"

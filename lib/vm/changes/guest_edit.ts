@@ -38,12 +38,14 @@ import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import { vlanProblem } from "./vlan_support.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { whyUnleasable } from "../leases/volume_leases.ts";
+import type { PauseOptions } from "../owed/pauses.ts";
 
 /** Dependencies of {@link GuestEdit}. */
 export interface GuestEditOptions extends GuestStepsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "uuid" | "context">;
   readonly hooks: VmHooks;
+  readonly owed: PauseOptions["owed"];
   readonly storage: Pick<Storage, "disks" | "layers" | "leases" | "network" | "paths" | "reach">;
   readonly attachments: {
     hotplug(

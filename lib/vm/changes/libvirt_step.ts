@@ -4,7 +4,6 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { mirrorTo } from "../../domain_xml/checks/disk_files.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { DomainState, PausedReason } from "../../libvirt/bindings/constants.ts";
 import type { UndefineOptions } from "../../libvirt/bindings/domain.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
@@ -18,9 +17,10 @@ import { disksOf } from "../ownership/registered_disks.ts";
 import { type ChangePlan, gained, lost, named } from "./change_plan.ts";
 import { hasLocalVariables } from "./variables.ts";
 import { releaseVolumeLeases } from "../leases/volume_leases.ts";
+import { endPause, type PauseOptions } from "../owed/pauses.ts";
 
 /** Dependencies of {@link LibvirtStep}. */
-export interface LibvirtStepOptions {
+export interface LibvirtStepOptions extends PauseOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<HostMonitor, "expectRefresh">;
   /** Definitions with passwords of changes that are running, by change. */
@@ -86,15 +86,14 @@ export class LibvirtStep {
    */
   async resumeMoved({ vm, copies }: Change): Promise<string | undefined> {
     if (copies !== "mirror") return undefined;
-    const { hypervisor, log } = this.#o;
+    const { log } = this.#o;
     try {
-      const { state, reason } = await hypervisor.state(vm);
-      if (state === DomainState.paused && reason === PausedReason.user) await hypervisor.resume(vm);
+      await endPause(this.#o, vm);
     } catch (error) {
       // The change stays open until libvirt answers.
       if (!(error instanceof VirtxError) || !["refused", "not_found"].includes(error.kind)) throw error;
       logFailure(log, "warn", "a guest stays paused after the move of a disk", error, { vm });
-      return `its guest stays paused: ${error.message}`;
+      return `its guest is still paused, and virtxd keeps trying to resume it: ${error.message}`;
     }
   }
 

@@ -31,9 +31,11 @@ import { whyUnleasable } from "../leases/volume_leases.ts";
 import { MirrorJob, type PausedStart } from "../mirrors/mirror_job.ts";
 import type { NewDisk } from "../../storage/drivers/driver.ts";
 import { movedStream } from "./streamed_disks.ts";
+import { beginPause, whilePaused } from "../owed/pauses.ts";
 
 /** How often libvirt is asked whether the copy is ready. */
 const LOOK_MS = 250;
+const MOVE = "the move of a disk";
 /** The longest pause while QEMU clears the target. Without a limit, a huge disk would take minutes. */
 const CLEARING_MS = 10_000;
 /** From 10.1, QEMU notices that the target is empty, and does not write the holes. */
@@ -152,7 +154,7 @@ export class LiveMove {
         // A paused guest has no leases to give up. The new file gets its own at the next start.
         await followLease(leaseKey(this.#disk.source));
         held.use(await holdLeases());
-        await hypervisor.suspend(uuid);
+        held.use(await beginPause(this.#o, uuid, MOVE));
         await fault?.("update.paused");
         await hypervisor.mirrors.switchOver(uuid, this.#target);
         await fault?.("update.switched");
@@ -177,12 +179,7 @@ export class LiveMove {
       path: this.#disk.source,
       target: this.#target,
       checkCancelled,
-      whilePaused: async (task) => {
-        await hypervisor.suspend(uuid); // undoing resumes it, too
-        const result = await task();
-        await hypervisor.resume(uuid);
-        return result;
-      },
+      whilePaused: (task) => whilePaused(this.#o, uuid, MOVE, task),
     });
     const isStreamed = movedStream(this.#domain.xml, this.#disk) !== undefined;
     if (isStreamed) await this.#interruptStream();

@@ -57,7 +57,7 @@ export async function dumpCore(
     }
     const path = `${directory}/${uuid}.${clock()}.core`;
     if (isDryRun) return path;
-    await o.guests.whilePaused(domain, () => hypervisor.dump(uuid, path));
+    await o.guests.whilePaused(domain, "a dump of its memory", () => hypervisor.dump(uuid, path));
     await vms.refresh(uuid);
     log.info("the memory of a guest is dumped", { vm: uuid, path });
     return path;

@@ -12,17 +12,20 @@ import { reportWait } from "../../std/notices.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { POLL_PAUSE_MS, pollLimitS } from "./agent_polling.ts";
-import { MAY_BE_FROZEN, type PauseOptions, whilePaused } from "./pauses.ts";
-import type { Thaws } from "./thaws.ts";
+import { type PauseOptions, whilePaused } from "../owed/pauses.ts";
+import { MAY_BE_FROZEN, type Thaws } from "./thaws.ts";
 
 /** A guest first writes all its caches to its disks, which may be busy. */
 const FREEZE_TIMEOUT_MINUTES = 10;
 
 /** Dependencies of {@link Freezes}. Fault point: `guest.frozen`. */
 export interface FreezesOptions extends PauseOptions {
-  readonly hypervisor: PauseOptions["hypervisor"] & Pick<Hypervisor, "liveXml" | "isActive"> & {
-    readonly agents: Pick<GuestAgents, "ping" | "poll" | "freeze" | "thaw">;
-  };
+  readonly hypervisor:
+    & PauseOptions["hypervisor"]
+    & Pick<Hypervisor, "definition" | "setMetadata" | "liveXml" | "isActive">
+    & {
+      readonly agents: Pick<GuestAgents, "ping" | "poll" | "freeze" | "thaw">;
+    };
   readonly thaws: Pick<Thaws, "takeOver">;
   /** What ends the wait for a guest, beside the cancellation of its operation. */
   readonly stopSignals: (uuid: string) => readonly AbortSignal[];
@@ -117,7 +120,8 @@ export class Freezes {
     task: () => Promise<void>,
     control?: FreezeControl,
   ): Promise<FreezeOutcome> {
-    return this.whileFrozen(uuid, steps < 2 ? task : () => whilePaused(this.#o, uuid, task), control);
+    const paused = (): Promise<void> => whilePaused(this.#o, uuid, "a snapshot of its disks", task);
+    return this.whileFrozen(uuid, steps < 2 ? task : paused, control);
   }
 
   /** Returns why the guest is not frozen, or undefined if it is. */

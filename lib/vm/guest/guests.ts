@@ -40,6 +40,8 @@ import { prepareFirstStart } from "../changes/firmware_change.ts";
 import { reportPlan, requireSteps } from "../lifecycle/plan.ts";
 import { type Launch, planStart, type StartPlanOptions } from "./start_plan.ts";
 import { blamingUnmountedPool } from "./unmounted_pool.ts";
+import { beginPause, isPausedOnRequest, type PauseOptions } from "../owed/pauses.ts";
+import type { OwedGuests } from "../owed/owed_guests.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions extends StartPlanOptions {
@@ -51,6 +53,7 @@ export interface GuestsOptions extends StartPlanOptions {
   readonly holders: VmHolders;
   readonly vmRecords: Pick<VmRecords, "read">;
   readonly desired: Pick<DesiredStates, "replaceGuest">;
+  readonly owed: PauseOptions["owed"] & Pick<OwedGuests, "of">;
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
@@ -102,6 +105,7 @@ export class Guests {
     await attachments.start(domain, { hold }, launch, how).catch(async (error) => {
       throw await this.#explained(error, domain, msg`Cannot ${plan.what}`);
     });
+    if (!how.isDryRun) await this.#o.owed.cancel(domain.uuid, "start");
     reportPlan(plan, how.control);
   }
 
@@ -170,16 +174,22 @@ export class Guests {
     }, { onGuest: !isDryRun, isDryRun });
   }
 
-  /** A guest that an I/O error has paused can be paused as well. The record of that keeps it so. */
+  /** A guest that an I/O error or a job has left paused can be paused as well, and then stays so. */
   async pause(uuid: string, mode: Mode = {}): Promise<void> {
-    const { hypervisor, monitor } = this.#o;
-    const allowed = monitor.ioPauses.has(uuid) ? [Runstate.running, Runstate.paused] : [Runstate.running];
-    const suspend = async () => void (mode.isDryRun || await hypervisor.suspend(uuid));
+    const { hypervisor, monitor, owed } = this.#o;
+    const mayBePaused = monitor.ioPauses.has(uuid) || owed.of(uuid, "resume") !== undefined;
+    const allowed = mayBePaused ? [Runstate.running, Runstate.paused] : [Runstate.running];
+    const suspend = async (): Promise<void> => {
+      if (mode.isDryRun) return;
+      const isLeftPaused = owed.of(uuid, "resume") && isPausedOnRequest(await hypervisor.state(uuid));
+      await owed.cancel(uuid, "resume");
+      if (!isLeftPaused) await hypervisor.suspend(uuid);
+    };
     await this.#operate("VmPause", uuid, "pause", allowed, suspend, mode);
   }
 
   async resume(uuid: string, mode?: Mode): Promise<void> {
-    const resume = (domain: DefinedDomain) => this.#o.attachments.resume(domain, mode);
+    const resume = (domain: DefinedDomain) => this.#resume(domain, mode);
     await this.#operate("VmResume", uuid, "resume", [Runstate.paused], resume, mode);
   }
 
@@ -219,14 +229,19 @@ export class Guests {
    * Runs a task while the guest is paused, and then resumes it with all checks: another host may have taken
    * the VM over meanwhile. A guest that does not run stays as it is. Needs the VM's lock.
    */
-  async whilePaused(domain: DefinedDomain, task: () => Promise<void>): Promise<void> {
+  async whilePaused(domain: DefinedDomain, job: string, task: () => Promise<void>): Promise<void> {
     if (domain.runstate !== Runstate.running) return await task();
-    await this.#o.hypervisor.suspend(domain.uuid);
+    using _paused = await beginPause(this.#o, domain.uuid, job);
     try {
       await task();
     } finally {
-      await this.#o.attachments.resume(domain);
+      await this.#resume(domain);
     }
+  }
+
+  async #resume(domain: DefinedDomain, mode?: Mode): Promise<void> {
+    await this.#o.attachments.resume(domain, mode);
+    if (!mode?.isDryRun) await this.#o.owed.cancel(domain.uuid, "resume");
   }
 
   /**

@@ -15,16 +15,23 @@ import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { VmWork } from "../changes/work.ts";
 import { POLL_PAUSE_MS, pollLimitS } from "./agent_polling.ts";
-import { endPause, MAY_BE_FROZEN, PAUSED, type PauseOptions } from "./pauses.ts";
+import { endPause, type PauseOptions } from "../owed/pauses.ts";
 
+/** The text of the mark `frozen` while the guest's file systems may be frozen. */
+export const MAY_BE_FROZEN = "yes";
+/** Its text while 0.6.0 had paused the guest, too. */
+const PAUSED = "paused";
 /** A guest that is not thawed within this time is a problem. */
 const GRACE_MS = 10_000;
 
 /** Dependencies of {@link Thaws}. */
 export interface ThawsOptions extends PauseOptions {
-  readonly hypervisor: PauseOptions["hypervisor"] & Pick<Hypervisor, "liveXml" | "isActive"> & {
-    readonly agents: Pick<GuestAgents, "poll" | "thaw">;
-  };
+  readonly hypervisor:
+    & PauseOptions["hypervisor"]
+    & Pick<Hypervisor, "definition" | "setMetadata" | "liveXml" | "isActive">
+    & {
+      readonly agents: Pick<GuestAgents, "poll" | "thaw">;
+    };
   readonly work: Pick<VmWork, "exclusively">;
   readonly locks: Pick<KeyedMutex, "isLocked">;
   readonly timers: Timers;
@@ -49,7 +56,8 @@ interface Followed {
 
 /**
  * Thaws the guests whose freeze has outlasted its operation, after a timeout, a cancellation or a crash. It
- * polls their agents, and thaws without the VM's lock, which another operation may hold for hours.
+ * polls their agents, and thaws without the VM's lock, which another operation may hold for hours. Unlike a
+ * pause, a freeze migrates with the guest's memory, so its record is a mark in the definition.
  */
 export class Thaws implements AsyncDisposable {
   readonly #o: ThawsOptions;
@@ -133,7 +141,6 @@ export class Thaws implements AsyncDisposable {
   async #resume(uuid: string): Promise<void> {
     const { hypervisor } = this.#o;
     const definition = await hypervisor.definition(uuid);
-    if (readMark(definition, "frozen") !== PAUSED) return; // its operation was still running
     await endPause(this.#o, uuid);
     const mayBeFrozen = allowsFreeze(definition) && hasConnectedAgent(await hypervisor.liveXml(uuid));
     await hypervisor.setMetadata(uuid, markChange("frozen", mayBeFrozen ? MAY_BE_FROZEN : undefined));

@@ -264,6 +264,8 @@ export interface MigrationTargetUseCases {
   lookAt(uuid: string): Promise<DomainStatus>;
   /** Resumes a VM that was kept paused here at the end of its migration. Does nothing if it is running. */
   resumeArrived(uuid: string): Promise<void>;
+  /** Takes over the start that a VM's previous host owes it. @param job see Debt */
+  oweStart(uuid: string, job: string): Promise<void>;
   /**
    * Removes what a failed migration left of a VM here. Does nothing if there is nothing.
    * @throws VirtxError conflict: it runs here, or does not come from a migration

@@ -41,6 +41,8 @@ export class MigrationRun {
    * the VM is left there.
    */
   hasStayed = false;
+  /** Whether the guest can only go on once the target answers. */
+  awaitsTarget = false;
 
   constructor(record: MigrationRecord, readonly lagReport: LagReport) {
     const { source, target, startedAt } = record;

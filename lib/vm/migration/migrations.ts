@@ -30,6 +30,7 @@ import { MigrationSettler, type MigrationSettlerOptions } from "./migration_sett
 import { isLimitedByRekeying, type Rekeying } from "./rekeying.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { sendFiles } from "./sent_files.ts";
+import { interruptionFault, type OwedGuests } from "../owed/owed_guests.ts";
 
 /** Dependencies of {@link Migrations}. */
 export interface MigrationsOptions extends MigrationSettlerOptions, LagReportOptions {
@@ -40,6 +41,7 @@ export interface MigrationsOptions extends MigrationSettlerOptions, LagReportOpt
   readonly rekeying: Rekeying;
   readonly holders: Pick<VmHolders, "migrated" | "insist">;
   readonly lunGuests: Pick<LunGuests, "requireNone">;
+  readonly owed: Pick<OwedGuests, "of">;
   /** Runs a task with exclusive access to the VM. */
   readonly locked: (vm: string, task: () => Promise<void>) => Promise<void>;
 }
@@ -372,6 +374,7 @@ export class Migrations implements AsyncDisposable {
     const { log } = this.#o;
     const { vm } = run.record;
     let told = "";
+    using _problem = { [Symbol.dispose]: () => this.#reportStandstill(run, "") };
     while (!this.#stopped.signal.aborted && this.#runs.of(vm) === run) {
       let again = true;
       let reason = "";
@@ -380,6 +383,7 @@ export class Migrations implements AsyncDisposable {
         await this.#o.locked(vm, async () => {
           if (this.#runs.of(vm) !== run) return;
           const settlement = await this.#settler.look(run, completed);
+          run.awaitsTarget = settlement.kind === "start" || settlement.kind === "wait" && !!settlement.silent;
           if (settlement.kind === "wait") reason = settlement.reason;
           again = await this.#settler.step(run, settlement);
         });
@@ -392,9 +396,25 @@ export class Migrations implements AsyncDisposable {
       if (!again) return;
       if (reason !== "" && reason !== told) log.info("cannot recover a migration yet", { vm, reason });
       run.doubt = told = reason;
+      this.#reportStandstill(run, run.awaitsTarget ? reason : "");
       if (reason !== "") await this.#pause(pauseMs);
       await this.#follow(run);
     }
+  }
+
+  /** Only the settlement may resume such a guest, not OwedGuests. @param why empty if it is over */
+  #reportStandstill({ record, hasStayed }: MigrationRun, why: string): void {
+    const { health, owed, vms } = this.#o;
+    const { vm } = record;
+    const cause = `migration ${vm}`;
+    const shouldRun = isLive(record) ? record.running : owed.of(vm, "start") !== undefined;
+    if (why === "" || hasStayed || !shouldRun) return void health?.clear(cause);
+    const state = isLive(record) ? "paused" : "off";
+    health?.report(cause, {
+      ...interruptionFault({ uuid: vm, name: vms.nameOf(vm) }, state, "its migration", why),
+      remedy:
+        msg`Bring the target back. If you are sure that the VM does not run there, run [virtx vm register]`,
+    });
   }
 
   async #pause(ms: number): Promise<void> {

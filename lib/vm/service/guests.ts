@@ -7,6 +7,8 @@ import { Guests } from "../guest/guests.ts";
 import { Rescans } from "../guest/rescans.ts";
 import { TpmMirror } from "../guest/tpm_mirror.ts";
 import { InterruptedOperations } from "../interrupted_operations.ts";
+import type { OwingHost } from "../owed/port.ts";
+import { owingHost } from "./owing_host.ts";
 import { Registration } from "../registration.ts";
 import { Restarts } from "../restarts.ts";
 import { workflowHost } from "../workflows/this_host.ts";
@@ -27,6 +29,7 @@ export interface GuestParts {
   readonly guests: Guests;
   readonly rescans: Rescans;
   readonly workflows: Workflows;
+  readonly owing: OwingHost;
   readonly addresses: GuestAddresses;
   readonly registration: Registration;
   readonly restarts: Restarts;
@@ -43,8 +46,8 @@ export function createGuestParts(
   migration: MigrationParts,
 ): GuestParts {
   const { hypervisor, monitor, equipment, hooks, inventory, storage, registry, vmRecords, ends } = options;
-  const { others, clock, log, health, fault } = options;
-  const { vms, locks, runs, desired, operationLog } = local;
+  const { others, hostSettings, timers = systemTimers, clock, log, health, fault } = options;
+  const { vms, locks, runs, desired, owed, operationLog } = local;
   const { holders, lunGuests, knownDevices } = ownership;
   const { shared, settlement, work, disks } = journaling;
   const { iscsiLogins, guestLeases, attachments } = devices;
@@ -76,6 +79,7 @@ export function createGuestParts(
     holders,
     vmRecords,
     desired,
+    owed,
     hooks,
     ends,
     inventory,
@@ -91,8 +95,35 @@ export function createGuestParts(
   });
   const rescans = new Rescans({ hypervisor, storage, vms, work, iscsiLogins, knownDevices, registrySync });
   const workflows = new Workflows(
-    workflowHost({ hypervisor, monitor, inventory, vms, work, desired, others, clock, fault, guests }),
+    workflowHost({
+      hypervisor,
+      monitor,
+      inventory,
+      vms,
+      work,
+      desired,
+      owed,
+      others,
+      clock,
+      timers,
+      fault,
+      guests,
+    }),
   );
+  const owing = owingHost({
+    hypervisor,
+    monitor,
+    hostSettings,
+    vmRecords,
+    vms,
+    work,
+    settlement,
+    attachments,
+    guests,
+    desired,
+    others,
+    isMigrating: (vm) => migrations.isUnderWay(vm),
+  });
   const addresses = new GuestAddresses({ monitor, clock, log, agents });
   const registration = new Registration({
     remoteVms: options.remoteVms,
@@ -137,6 +168,7 @@ export function createGuestParts(
     guests,
     rescans,
     workflows,
+    owing,
     addresses,
     registration,
     restarts,

@@ -34,7 +34,7 @@ export function createJournalingParts(
 ): JournalingParts {
   const { hypervisor, monitor, hooks, platform, inventory, storage, registry, journal, secrets } = options;
   const { trashSecrets, lastOwners, clock, log, health, fault } = options;
-  const { vms, locks, turns, runs, hostName, desired } = local;
+  const { vms, locks, turns, runs, hostName, desired, owed } = local;
   const { index, owners, holders, cloneBases, nameClaims } = ownership;
 
   const shared = new SharedDefinitions({ monitor, storage, hostName });
@@ -51,6 +51,7 @@ export function createJournalingParts(
     log,
     fault,
     shared,
+    owed,
     host: monitor.uuid,
     owners,
     holders,
@@ -76,9 +77,9 @@ export function createJournalingParts(
     definitionOf: (vm) => measuredDefinition(vm, options),
   });
   const timers = systemTimers;
-  const thaws = new Thaws({ hypervisor, work, locks, timers, health, log });
+  const thaws = new Thaws({ hypervisor, owed, work, locks, timers, health, log });
   const stopSignals = (vm: string): readonly AbortSignal[] => [work.closing, ...runs.stopSignals(vm)];
-  const freezes = new Freezes({ hypervisor, thaws, stopSignals, timers, log, fault });
+  const freezes = new Freezes({ hypervisor, owed, thaws, stopSignals, timers, log, fault });
   const disks = new DiskServices({
     health,
     freezes,
@@ -96,6 +97,7 @@ export function createJournalingParts(
     owners,
     cloneBases,
     desired,
+    owed,
     log,
     fault,
     changes,
@@ -104,7 +106,7 @@ export function createJournalingParts(
     locks,
     turns,
   });
-  const streams = new Streams({ ...options, vms, work, holders, owners, cloneBases, desired });
+  const streams = new Streams({ ...options, vms, work, holders, owners, cloneBases, desired, owed });
   runs.streamsOf = (vm) => streams.resume(vm);
   storage.streamPins.definitionsOf = (vm) => registry.everywhere(vm);
   const diskRecovery: DiskRecovery = new DiskRecovery({
@@ -117,6 +119,7 @@ export function createJournalingParts(
     health,
     log,
     thaws,
+    owed,
     snapshots: disks.snapshots,
     streams,
   });

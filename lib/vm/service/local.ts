@@ -9,6 +9,10 @@ import { VmTurns } from "../local/turns.ts";
 import { OperationLog } from "../operations/operation_log.ts";
 import type { VmServiceOptions } from "./options.ts";
 import { VmAssociations } from "../associations/associations.ts";
+import { systemTimers } from "../../std/timers.ts";
+import { DebtFile } from "../owed/debt_file.ts";
+import { OwedGuests } from "../owed/owed_guests.ts";
+import type { OwingHost } from "../owed/port.ts";
 
 /** How long an operation waits for earlier ones on the same VM. */
 const TURN_TIMEOUT_MS = 60_000;
@@ -23,15 +27,20 @@ export interface LocalParts {
   readonly vmName: (vm: string) => string;
   readonly hostName: (uuid: string) => string;
   readonly desired: DesiredStates;
+  readonly owed: OwedGuests;
   readonly associations: VmAssociations;
   readonly pending: PendingChanges;
   readonly operationLog: OperationLog;
   readonly variables: Variables;
 }
 
-export function createLocalParts(options: VmServiceOptions, isLeaving: (vm: string) => boolean): LocalParts {
+export function createLocalParts(
+  options: VmServiceOptions,
+  isLeaving: (vm: string) => boolean,
+  owingHost: () => OwingHost,
+): LocalParts {
   const { hypervisor, monitor, inventory, storage, vmRecords, haRecords, clock, log } = options;
-  const { hooks, savedAssociations } = options;
+  const { hooks, savedAssociations, debtFile, timers = systemTimers, health } = options;
 
   const vms = new LocalVms({ hypervisor, monitor, inventory, log, isLeaving });
   const locks = new KeyedMutex();
@@ -41,6 +50,17 @@ export function createLocalParts(options: VmServiceOptions, isLeaving: (vm: stri
   const vmName = (vm: string): string => vms.nameOf(vm);
   const hostName = (uuid: string): string => inventory.host(uuid)?.def.name ?? uuid;
   const desired = new DesiredStates({ haRecords, vmRecords, monitor, storage, clock, log, vms });
+  const owed = new OwedGuests({
+    host: owingHost,
+    file: debtFile === undefined ? undefined : new DebtFile(debtFile, log),
+    nameOf: vmName,
+    runstateOf: (vm) => monitor.domain(vm)?.runstate,
+    shield: (vm) => desired.changing(vm),
+    clock,
+    timers,
+    health,
+    log,
+  });
   const associations = new VmAssociations({ hooks, savedAssociations, monitor, log });
   const pending = new PendingChanges({ hypervisor, log });
   const operationLog = new OperationLog({ hypervisor, clock, log });
@@ -54,6 +74,7 @@ export function createLocalParts(options: VmServiceOptions, isLeaving: (vm: stri
     vmName,
     hostName,
     desired,
+    owed,
     associations,
     pending,
     operationLog,

@@ -34,7 +34,7 @@ export function createMigrationParts(
 ): MigrationParts {
   const { hypervisor, monitor, equipment, inventory, storage, registry, hostSettings } = options;
   const { rekeyRecords, peers, clock, log, fault } = options;
-  const { vms, locks, locked, turns, runs, vmName, desired, operationLog, variables } = local;
+  const { vms, locks, locked, turns, runs, vmName, desired, owed, operationLog, variables } = local;
   const { localDisks, owners, holders, lunGuests, cloneBases } = ownership;
   const { work } = journaling;
   const { lunHosts, fences, iscsiLogins, attachments } = devices;
@@ -52,6 +52,7 @@ export function createMigrationParts(
     storage,
     registry,
     desired,
+    owed,
     peers,
     clock,
     log,

@@ -20,6 +20,7 @@ import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { SignsOfLife } from "../../registry/signs_of_life.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import type { Timers } from "../../std/timers.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { EndLog } from "../guest/end_log.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
@@ -67,7 +68,11 @@ export interface VmServiceOptions {
   /** Without it, no workflow starts a VM on another host. */
   readonly others?: OtherHosts | undefined;
   readonly track?: TrackWork | undefined;
+  /** The local file that keeps the debts of OwedGuests over a restart. */
+  readonly debtFile?: string | undefined;
   readonly clock: Clock;
+  /** For the waits of workflows and of OwedGuests. */
+  readonly timers?: Timers | undefined;
   readonly log: Logger;
   readonly health?: Health | undefined;
   readonly fault?: FaultHook | undefined;

@@ -44,6 +44,8 @@ import { createOwnershipParts } from "./ownership.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import type { VmAssociations } from "../associations/associations.ts";
 import type { Changes } from "../changes/changes.ts";
+import type { OwedGuests } from "../owed/owed_guests.ts";
+import type { OwingHost } from "../owed/port.ts";
 
 /** What features build their own operations on VMs from. */
 interface VmPrimitives {
@@ -54,6 +56,7 @@ interface VmPrimitives {
   readonly associations: VmAssociations;
   readonly runs: BackupRuns;
   readonly freezes: Freezes;
+  readonly owed: OwedGuests;
   readonly changes: Pick<Changes, "apply">;
   readonly holders: VmHolders;
   readonly owners: DiskOwners;
@@ -131,7 +134,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
  */
 export function createVmService(options: VmServiceOptions): VmService {
   const isMigrating = (vm: string): boolean => migration.migrations.isUnderWay(vm);
-  const local = createLocalParts(options, isMigrating);
+  const local = createLocalParts(options, isMigrating, (): OwingHost => running.owing);
   const ownership = createOwnershipParts(options, local);
   const journaling = createJournalingParts(options, local, ownership);
   const devices = createDeviceParts(options, local, ownership, journaling);
@@ -140,7 +143,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   const running = createGuestParts(options, local, ownership, journaling, devices, definitions, migration);
 
   const { hypervisor, monitor, storage, registry, journal, secrets, clock, log } = options;
-  const { vms, locks, runs, desired, associations } = local;
+  const { vms, locks, runs, desired, owed, associations } = local;
   const { localDisks, clones, index, owners, holders, lunGuests, cloneBases, nameClaims } = ownership;
   const { liveDisks } = ownership;
   const { shared, settlement, work, disks, diskRecovery } = journaling;
@@ -173,6 +176,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     { name: "live disks", recover: () => liveDisks.start() },
     { name: "registry", recover: () => registrySync.start() },
     { name: "disk streams", recover: () => journaling.streams.watch() },
+    { name: "paused guests", recover: () => owed.recover("resume") },
     { name: "snapshots and backups", recover: () => diskRecovery.resumeAll() },
   ];
 
@@ -191,6 +195,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       associations,
       runs,
       freezes: journaling.freezes,
+      owed,
       holders,
       owners,
       shared,
@@ -252,7 +257,15 @@ export function createVmService(options: VmServiceOptions): VmService {
       }
       await ended;
       for (
-        const part of [journaling.thaws, running.clocks, liveDisks, registrySync, arrivalGuard, migrations]
+        const part of [
+          owed,
+          journaling.thaws,
+          running.clocks,
+          liveDisks,
+          registrySync,
+          arrivalGuard,
+          migrations,
+        ]
       ) {
         await part[Symbol.asyncDispose]();
       }
@@ -298,6 +311,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     create: (request, uuid = crypto.randomUUID(), control) => creations.create(request, uuid, control),
     async delete(uuid, ...others) {
       const outcome = await deletions.delete(uuid, ...others);
+      await owed.cancel(uuid, "start");
       await desired.deleted(uuid);
       return outcome;
     },
@@ -306,7 +320,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     boot: (uuid, how, control) => desired.start(uuid, () => guests.boot(uuid, how, { control })),
     shutdown(uuid, how) {
       workflows.stopRequested(uuid);
-      return desired.stop(uuid, () => guests.shutdown(uuid, how));
+      return owed.stopOnRequest(uuid, () => desired.stop(uuid, () => guests.shutdown(uuid, how)));
     },
     addresses: addresses.list.bind(addresses),
     guest: agents.info.bind(agents),
@@ -321,7 +335,8 @@ export function createVmService(options: VmServiceOptions): VmService {
         await guests.boot(uuid, how, { ...DRY_RUN, control });
         return control.warningDetail;
       },
-      shutdown: (uuid, options) => desired.checkStop(uuid, () => guests.shutdown(uuid, options, DRY_RUN)),
+      shutdown: (uuid, options) =>
+        owed.checkStop(uuid, () => desired.checkStop(uuid, () => guests.shutdown(uuid, options, DRY_RUN))),
       pause: (uuid) => guests.pause(uuid, DRY_RUN),
       resume: (uuid) => guests.resume(uuid, DRY_RUN),
       signal: (uuid, signal) => guests.signal(uuid, signal, DRY_RUN),
@@ -341,6 +356,11 @@ export function createVmService(options: VmServiceOptions): VmService {
     checkTarget: target.check.bind(target),
     lookAt: target.look.bind(target),
     resumeArrived: (uuid) => work.exclusively(uuid, "resume", () => target.resume(uuid)),
+    async oweStart(uuid, job) {
+      vms.find(uuid, "start");
+      using _held = owed.hold(uuid, "start");
+      await owed.owe(uuid, { action: "start", job });
+    },
     discardLeftover: (uuid) => work.exclusively(uuid, "discard", () => target.discard(uuid)),
     receiveChunk: (uuid, chunk) =>
       work.exclusively(uuid, "receive the snapshots of", () => target.receive(uuid, chunk)),

@@ -24,6 +24,7 @@ import type { LocalVms } from "../local/local_vms.ts";
 import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
+import type { PauseOptions } from "../owed/pauses.ts";
 
 /** These change no chain, and a host that takes the VM over can repeat them. So the registry may lag. */
 const REPEATABLE_STEPS: readonly string[] = ["pausing", "resume", "forget", "remove"];
@@ -42,6 +43,7 @@ export interface LayeredVmOptions {
   readonly owners: Pick<DiskOwners, "requireOwn" | "users">;
   readonly cloneBases: Pick<CloneBases, "requireNone" | "whyNeeded">;
   readonly desired: Pick<DesiredStates, "isLeftOver">;
+  readonly owed: PauseOptions["owed"];
   readonly log: Logger;
   readonly health?: Health | undefined;
   /** Fault points: `snapshot.` and the name of each step. */

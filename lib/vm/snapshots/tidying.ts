@@ -12,7 +12,7 @@ import * as trees from "../../model/storage/snapshot_tree.ts";
 import { allInOrder } from "../../std/concurrently.ts";
 import { delay } from "../../std/delay.ts";
 import { isSameData } from "../../std/json.ts";
-import { endPause } from "../guest/pauses.ts";
+import { beginPause, endPause, whilePaused } from "../owed/pauses.ts";
 import type { CopyProgress } from "../mirrors/copy_pace.ts";
 import { MirrorJob } from "../mirrors/mirror_job.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
@@ -30,6 +30,7 @@ import { showDomain } from "../../domain_xml/show.ts";
 
 /** How often libvirt is asked whether a merge is ready: soon at first, because most are small. */
 const FIRST_LOOK_MS = 4, LOOK_MS = 250;
+const MERGE = "the merge of a snapshot";
 
 /** The steps that must come before the guest runs, and those that copy no data. */
 export const URGENT: readonly trees.TidyStep["kind"][] = ["merged", "resume", "variables"];
@@ -263,7 +264,12 @@ export class Tidying {
       path: layer.disk,
       target,
       checkCancelled,
-      whilePaused: (task) => this.#whilePaused(tree, task),
+      whilePaused: (task) =>
+        whilePaused(this.o, this.vm.uuid, MERGE, async () => {
+          const result = await task();
+          await this.o.fault?.("snapshot.scanned");
+          return result;
+        }),
     });
     const cancelAndThrow = async (error: unknown): Promise<never> => {
       if (mirrorTo(await hypervisor.liveXml(uuid), parent)) await hypervisor.mirrors.cancel(uuid, target);
@@ -303,29 +309,17 @@ export class Tidying {
     }
   }
 
-  /** The tree notes the pause, so that the next virtxd ends it. */
-  async #whilePaused<T>(tree: trees.SnapshotTree, task: () => Promise<T>): Promise<T> {
-    await this.vm.save({ ...tree, isPaused: true }, "pausing");
-    try {
-      await this.o.hypervisor.suspend(this.vm.uuid);
-      const result = await task();
-      await this.o.fault?.("snapshot.scanned");
-      return result;
-    } finally {
-      await endPause(this.o, this.vm.uuid);
-      await this.vm.save(tree, "resume");
-    }
-  }
-
   async #switchOver(tree: trees.SnapshotTree, layer: trees.Layer, target: string): Promise<void> {
     const { hypervisor, fault } = this.o;
     const { uuid } = this.vm;
     // A guest that somebody else has paused stays so.
     const isRunning = (await hypervisor.state(uuid)).state !== DomainState.paused;
+    // With this in the tree, whoever resumes the guest first records which file it writes to.
     if (isRunning) await this.vm.save({ ...tree, isPaused: true }, "pausing");
+    using paused = new DisposableStack();
     let isDone = false;
     try {
-      if (isRunning) await hypervisor.suspend(uuid);
+      if (isRunning) paused.use(await beginPause(this.o, uuid, MERGE));
       await fault?.("snapshot.paused");
       await hypervisor.mirrors.switchOver(uuid, target);
       await fault?.("snapshot.switched");

@@ -17,7 +17,7 @@ import { alsoAbortedBy } from "../../std/notices.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { VmWork } from "../changes/work.ts";
-import { endPause, whilePaused } from "../guest/pauses.ts";
+import { endPause, whilePaused } from "../owed/pauses.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
 import type { OperationControl, OperationProgress } from "../operations/operation_handle.ts";
 import { redefine } from "../ownership/redefine.ts";
@@ -311,7 +311,10 @@ export class StreamRun {
   /** QEMU keeps the last tables in memory until the guest flushes. libvirt can only force that by a pause. */
   async #flush(): Promise<void> {
     const onPaused = async (): Promise<void> => await this.o.fault?.("stream.paused");
-    await this.#locked([Runstate.running], () => whilePaused(this.o, this.vm, onPaused));
+    await this.#locked(
+      [Runstate.running],
+      () => whilePaused(this.o, this.vm, "the copy of its disks", onPaused),
+    );
   }
 
   /** Ends the pause in which 0.5.0 was killed. */

@@ -24,6 +24,8 @@ export interface Checkpoint {
   readonly steps: readonly Step[];
   /** The guest that the workflow has begun to stop, and when (UTC milliseconds). */
   readonly stopped?: { readonly guest: number; readonly at: number; readonly isSuspended?: boolean };
+  /** Whether OwedGuests has stored the debt for that guest. If it is gone there, a user has taken over. */
+  readonly isOwed?: boolean;
   /** See CheckedChange.before. */
   readonly before?: string | undefined;
   /** Set once the change is made. */

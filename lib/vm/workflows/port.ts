@@ -4,7 +4,9 @@ import type { Mode } from "../../model/dry_run.ts";
 import type { MessageLike } from "../../model/message.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import type { Timers } from "../../std/timers.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { OwedGuests } from "../owed/owed_guests.ts";
 
 /** What workflows need of this host. */
 export interface WorkflowHost {
@@ -33,9 +35,11 @@ export interface WorkflowHost {
   startElsewhere(vm: string, options: VmBootOptions, host?: string, by?: string): Promise<void>;
   /** Keeps high availability from acting on the VM's state, until disposed. */
   hold(vm: string): Disposable;
+  readonly owed: Pick<OwedGuests, "open" | "of" | "hold" | "owe" | "amend" | "report" | "cancel">;
   /** Aborts when virtxd begins to stop. */
   readonly closing: AbortSignal;
   readonly clock: Clock;
+  readonly timers: Timers;
   /** Fault points: `workflow.` and `stop`, `change`, `start` or `leave`, before each step. */
   readonly fault?: FaultHook | undefined;
 }

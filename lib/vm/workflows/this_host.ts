@@ -10,12 +10,14 @@ import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { FaultHook } from "../../std/fault.ts";
+import type { Timers } from "../../std/timers.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { DesiredStates } from "../guest/desired_states.ts";
 import type { Guests } from "../guest/guests.ts";
 import type { OtherHosts } from "../interfaces/other_hosts.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import { OperationHandle } from "../operations/operation_handle.ts";
+import type { OwedGuests } from "../owed/owed_guests.ts";
 import type { WorkflowHost } from "./port.ts";
 
 /** How long another host may take to start a VM. */
@@ -31,18 +33,22 @@ export interface WorkflowHostOptions {
   readonly guests: Guests;
   readonly desired: DesiredStates;
   readonly others?: OtherHosts | undefined;
+  readonly owed: OwedGuests;
   readonly clock: Clock;
+  readonly timers: Timers;
   readonly fault?: FaultHook | undefined;
 }
 
 /** This host for workflows. */
 export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
-  const { hypervisor, monitor, inventory, vms, guests, desired, others } = o;
+  const { hypervisor, monitor, inventory, vms, guests, desired, owed, others } = o;
   /** QEMU's pid. It is 0 with other drivers, and libvirt may report a guest whose QEMU has just ended. */
   const pids = new Map<string, number>();
   return {
     closing: o.work.closing,
     clock: o.clock,
+    timers: o.timers,
+    owed,
     fault: o.fault,
     what: (vm, verb) => vms.what(vm, verb),
     hold: (vm) => desired.changing(vm),
@@ -58,10 +64,11 @@ export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
     },
     hasPending: async (vm) =>
       pendingChanges(await hypervisor.liveXml(vm), await hypervisor.definition(vm)).length > 0,
-    checkStop: (vm, force) => desired.checkStop(vm, () => guests.shutdown(vm, { force }, DRY_RUN)),
+    checkStop: (vm, force) =>
+      owed.checkStop(vm, () => desired.checkStop(vm, () => guests.shutdown(vm, { force }, DRY_RUN))),
     stop(vm, force, keepsWanted) {
       const stop = () => guests.shutdown(vm, { force });
-      return keepsWanted ? stop() : desired.stop(vm, stop);
+      return keepsWanted ? stop() : owed.stopOnRequest(vm, () => desired.stop(vm, stop));
     },
     suspend: (vm, mode) => guests.suspend(vm, mode),
     leaveOff: (vm) => desired.stop(vm, () => Promise.resolve()),

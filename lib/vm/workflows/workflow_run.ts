@@ -2,9 +2,9 @@
 import { errorDetail, isAway, VirtxError } from "../../model/error.ts";
 import { SHUTDOWN_DEADLINE_S, type StopOptions, type VmBootOptions } from "../../model/vm.ts";
 import { messageAt, type MessageLike, msg, safe, withFields } from "../../model/message.ts";
-import { delay } from "../../std/delay.ts";
+import { sleep } from "../../std/timers.ts";
 import { OperationHandle, unlessCancelled, type WorkflowControl } from "../operations/operation_handle.ts";
-import { failedBy, toError } from "../operations/operation_record.ts";
+import { failedBy, type OperationFailure, toError } from "../operations/operation_record.ts";
 import { UnsettledChange } from "../operations/unsettled_change.ts";
 import { type Checkpoint, PLAIN_START, type Step } from "./checkpoint.ts";
 import type { WorkflowChange } from "../interfaces/workflow.ts";
@@ -14,11 +14,16 @@ import type { WorkflowHost } from "./port.ts";
 const LOOK_MS = 100;
 /** How long a guest that was stopped by force may take to show as off. */
 const FORCED_MS = 60_000;
-/** A guest that a workflow has stopped is not left off because libvirt or the storage is briefly away. */
-const START_PATIENCE_MS = 120_000;
+/** How long the operation waits for a start through an outage. OwedGuests goes on after that. */
+const START_TIMEOUT_MS = 120_000;
 const START_RETRY_MS = 1_000;
+/** An outage that is shorter, such as a restart of libvirt, is no problem. */
+const GRACE_MS = 10_000;
 
-/** Takes the steps of one workflow, and keeps a checkpoint before each. */
+/**
+ * Takes the steps of one workflow, and keeps a checkpoint before each. A guest that it stops for a later step
+ * is owed a start, also after the operation has failed.
+ */
 export class WorkflowRun {
   readonly #host: WorkflowHost;
   readonly #control: WorkflowControl;
@@ -70,6 +75,8 @@ export class WorkflowRun {
   resume(outcome: () => Promise<unknown>): Promise<unknown> {
     const [step, next] = this.#state.steps;
     this.#isResumed = true;
+    const isBack = step?.kind === "start" && typeof this.#guest === "number";
+    if (this.#state.isOwed && !this.#isOwed && !isBack) this.#isKeptOff = true;
     if (step?.kind === "stop" && next?.kind === "change") {
       const { failure } = this.#rollback(
         new VirtxError("interrupted", msg`${this.#cannot}: virtxd ended first`),
@@ -86,6 +93,9 @@ export class WorkflowRun {
   async #finish(change: () => Promise<unknown>): Promise<unknown> {
     const isStopping = this.hasStopped || this.#state.steps.some(({ kind }) => kind === "stop");
     using _held = isStopping ? this.#host.hold(this.vm) : undefined;
+    using _owed = this.#host.owed.hold(this.vm, "start");
+    // Versions up to 0.6 had no record but the checkpoint.
+    if (this.hasStopped && this.#state.isOwed === undefined) await this.#owe();
     for (let [step] = this.#state.steps; step; [step] = this.#state.steps) {
       try {
         await this.#save();
@@ -110,9 +120,11 @@ export class WorkflowRun {
       case "change": {
         unlessCancelled(this.#control, this.#cannot);
         // The next steps depend on how a change ends that is stuck half-way.
-        const result = await change().catch((error) =>
-          error instanceof UnsettledChange ? error.settled : Promise.reject(error)
-        );
+        const result = await change().catch((error) => {
+          if (!(error instanceof UnsettledChange)) throw error;
+          this.#report(error);
+          return error.settled;
+        });
         this.#state = { ...this.#state, changed: { result } };
         return;
       }
@@ -121,25 +133,24 @@ export class WorkflowRun {
         if (step.says) this.#control.warn(safe(step.says));
         return;
       case "leave":
+        await this.#host.owed.cancel(this.vm, "start");
         if (this.hasStopped && this.#guest === "off") await this.#host.leaveOff(this.vm);
     }
   }
 
   /** Returns what is left to do after a step has failed. @throws if that is the end of the operation */
-  #afterFailure(step: Step, error: unknown): Checkpoint {
+  #afterFailure(step: Step, thrown: unknown): Checkpoint {
     const { closing } = this.#host;
     const { changed, failure } = this.#state;
     if (closing.aborted) {
       const why = msg`${this.#cannot} yet: virtxd is stopping, and finishes or undoes that when it is back`;
       throw new UnsettledChange(new VirtxError("shutting_down", why), new Promise(() => {}));
     }
-    if (!(error instanceof VirtxError)) throw error;
-    if (failure) {
-      throw toError({
-        ...failure,
-        ...withFields("message", msg`${messageAt(failure, "message")}; then: ${error.detail}`),
-      });
-    }
+    if (!(thrown instanceof VirtxError)) throw thrown;
+    const isLeftOwed = step.kind === "start" && this.#isOwed;
+    if (isLeftOwed) this.#report(thrown);
+    const error = isLeftOwed ? this.#withRetryNote(thrown) : thrown;
+    if (failure) throw toError(withNote(failure, msg`then: ${error.detail}`));
     if (changed) {
       this.#control.leftUndone(error);
       return { ...this.#state, steps: [] };
@@ -148,6 +159,12 @@ export class WorkflowRun {
     throw step.kind === "start" && error.kind !== "cancelled"
       ? VirtxError.wrap(error, msg`After its shutdown`)
       : error;
+  }
+
+  #withRetryNote(error: VirtxError): VirtxError {
+    const failure = failedBy(error).error;
+    const note = this.#state.stopped?.isSuspended ? msg`resume its guest` : msg`start it`;
+    return failure ? toError(withNote(failure, msg`virtxd keeps trying to ${note}`)) : error;
   }
 
   #rollback(error: VirtxError): Checkpoint {
@@ -163,7 +180,7 @@ export class WorkflowRun {
 
   async #stop({ options, suspends }: Step & { readonly kind: "stop" }): Promise<void> {
     const { force, force_after, deadline = SHUTDOWN_DEADLINE_S } = options;
-    const { clock } = this.#host;
+    const { clock, owed } = this.#host;
     const guest = this.#guest;
     const isAll = this.#state.steps.length === 1;
     const isRepeated = this.hasStopped;
@@ -172,20 +189,27 @@ export class WorkflowRun {
     if (this.#isKeptOff && this.#state.steps[1]?.kind === "start") throw this.#calledOff();
     if (typeof guest === "number" && !isRepeated) {
       this.#state = { ...this.#state, stopped: { guest, at: clock(), ...suspends && { isSuspended: true } } };
-      await this.#save();
+      await this.#owe();
     }
     this.#requireSameGuest();
     /** Returns false if the guest is in no state for it, and that is no reason to fail. */
-    const stop = (force: StopOptions["force"]) =>
-      (suspends ? this.#host.suspend(this.vm) : this.#host.stop(this.vm, force, !isAll)).then(
-        () => true,
-        (error) => {
-          const isExcused = typeof this.#guest !== "number" ||
-            force === 0 && (isRepeated || force_after !== undefined);
-          if (error instanceof VirtxError && error.code === "wrong_state" && isExcused) return false;
-          throw error;
-        },
-      );
+    const stop = async (force: StopOptions["force"]): Promise<boolean> => {
+      if (force !== 0) await owed.amend(this.vm, { isForced: true });
+      try {
+        await (suspends ? this.#host.suspend(this.vm) : this.#host.stop(this.vm, force, !isAll));
+        return true;
+      } catch (error) {
+        const hasGuest = typeof this.#guest === "number";
+        const isExcused = !hasGuest || force === 0 && (isRepeated || force_after !== undefined);
+        if (error instanceof VirtxError && error.code === "wrong_state" && isExcused) return false;
+        // After a timeout, the guest may still end. After a refusal, only an earlier request can end it.
+        if (hasGuest && !isAway(error)) {
+          const wasAsked = isRepeated || force !== options.force;
+          await (wasAsked ? owed.amend(this.vm, { isForced: undefined }) : owed.cancel(this.vm, "start"));
+        }
+        throw error;
+      }
+    };
     const isAsked = await stop(force);
     if (force === 0) {
       const seconds = force_after ?? deadline;
@@ -193,7 +217,7 @@ export class WorkflowRun {
       if (await this.#isOffWithin(isAsked || isRepeated ? seconds * 1_000 - waitedMs : 0)) return;
       const late = msg`the guest has not shut down within ${seconds} s`;
       if (force_after === undefined) {
-        throw new VirtxError("timeout", msg`${this.#cannot}: ${late}; it stays off if it does so later`);
+        throw new VirtxError("timeout", msg`${this.#cannot}: ${late}${this.#lateNote}`);
       }
       if (await stop(1)) {
         this.#control.warn(
@@ -204,13 +228,14 @@ export class WorkflowRun {
     if (!await this.#isOffWithin(FORCED_MS)) {
       throw new VirtxError(
         "timeout",
-        msg`${this.#cannot}: the guest was stopped by force, and has not ended`,
+        msg`${this.#cannot}: the guest was stopped by force, and has not ended${this.#lateNote}`,
       );
     }
   }
 
   async #isOffWithin(ms: number): Promise<boolean> {
-    const end = performance.now() + ms;
+    const { timers, closing } = this.#host;
+    const end = timers.now() + ms;
     const waiting = this.#waiting = new AbortController();
     const waitsfor = "the guest to shut down";
     this.#control.follow(() => this.#waiting && { total: 0, done: 0, rate: 0, timeleft: 0, waitsfor });
@@ -222,11 +247,11 @@ export class WorkflowRun {
         if (this.#control.signal.aborted) {
           throw new VirtxError(
             "cancelled",
-            msg`${this.#cannot}: it was cancelled; the guest may still shut down`,
+            msg`${this.#cannot}: it was cancelled; the guest may still shut down${this.#lateNote}`,
           );
         }
-        if (performance.now() >= end) return false;
-        await delay(LOOK_MS, this.#host.closing);
+        if (timers.now() >= end) return false;
+        await sleep(timers, LOOK_MS, closing);
       }
       waiting.signal.throwIfAborted();
       return true;
@@ -237,7 +262,9 @@ export class WorkflowRun {
 
   async #start(options: VmBootOptions): Promise<void> {
     const { failure } = this.#state;
-    const end = performance.now() + (this.hasStopped || this.#isResumed ? START_PATIENCE_MS : 0);
+    const { timers, closing } = this.#host;
+    const began = timers.now();
+    const timeoutMs = this.hasStopped || this.#isResumed ? START_TIMEOUT_MS : 0;
     for (let isRepeated = this.#isResumed;; isRepeated = true) {
       try {
         const isStarted = await this.#startOnce(options, isRepeated);
@@ -245,20 +272,15 @@ export class WorkflowRun {
           const outcome = this.#state.stopped?.isSuspended
             ? msg`its guest was resumed`
             : msg`it was started again`;
-          this.#state = {
-            ...this.#state,
-            failure: {
-              ...failure,
-              ...withFields("message", msg`${messageAt(failure, "message")}; ${outcome}`),
-            },
-          };
+          this.#state = { ...this.#state, failure: withNote(failure, outcome) };
         }
         return;
       } catch (error) {
-        const isFinal = !(error instanceof VirtxError) || error.kind === "cancelled" ||
-          this.#host.closing.aborted;
+        const isFinal = !(error instanceof VirtxError) || error.kind === "cancelled" || closing.aborted;
         if (isFinal) throw error;
-        if (isAway(error) && performance.now() < end) await delay(START_RETRY_MS, this.#host.closing);
+        const waitedMs = timers.now() - began;
+        if (waitedMs >= GRACE_MS) this.#report(error);
+        if (isAway(error) && waitedMs < timeoutMs) await sleep(timers, START_RETRY_MS, closing);
         else if (options.snapshot === undefined || this.#guest !== "off") throw error;
         else {
           await this.#start({ cloud_init: options.cloud_init });
@@ -292,6 +314,32 @@ export class WorkflowRun {
     return true;
   }
 
+  /** Records the guest that it has begun to stop. A stop that nothing follows is what its user wants. */
+  async #owe(): Promise<void> {
+    const { stopped, steps: [step, next] } = this.#state;
+    const isOwed = !this.#isKeptOff && (step?.kind !== "stop" || next !== undefined) &&
+      await this.#host.owed.owe(this.vm, {
+        action: "start",
+        job: `an attempt to ${this.verb} it`,
+        guest: stopped?.guest,
+        isSuspended: stopped?.isSuspended,
+      });
+    this.#state = { ...this.#state, isOwed };
+    await this.#save();
+  }
+
+  #report(error: unknown): void {
+    this.#host.owed.report(this.vm, "start", errorDetail(error));
+  }
+
+  get #isOwed(): boolean {
+    return this.#host.owed.of(this.vm, "start") !== undefined;
+  }
+
+  get #lateNote(): MessageLike {
+    return this.#isOwed ? msg`; if it ends late, virtxd starts it again` : "";
+  }
+
   #requireSameGuest(): void {
     const guest = this.#guest;
     if (typeof guest !== "number" || guest === this.#state.stopped?.guest) return;
@@ -316,4 +364,8 @@ export class WorkflowRun {
   get #cannot(): MessageLike {
     return msg`Cannot ${this.#host.what(this.vm, this.verb)}`;
   }
+}
+
+function withNote(failure: OperationFailure, note: MessageLike): OperationFailure {
+  return { ...failure, ...withFields("message", msg`${messageAt(failure, "message")}; ${note}`) };
 }

@@ -52,6 +52,7 @@ export class Workflows implements WorkflowUseCases {
     control: WorkflowControl,
     outcome: () => Promise<unknown>,
   ): Promise<unknown> {
+    await this.#host.owed.open();
     const run = new WorkflowRun(this.#host, vm, checkpoint, control);
     this.#runs.add(run);
     try {

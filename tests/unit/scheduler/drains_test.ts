@@ -38,6 +38,9 @@ class Scene {
   readonly guests: Map<string, Guest>;
   /** What keeps high availability away from VMs. */
   readonly interrupted = new Set<{ readonly vm: string }>();
+  /** The starts that the drain has left to OwedGuests, and when they are due. */
+  readonly owed = new Map<string, "after the maintenance" | "now">();
+  canStart = true;
   inMaintenance = false;
   isCordoned = false;
   operations = 0;
@@ -124,7 +127,10 @@ class Scene {
       const custom = [{ name: "virtx.drain", value: policy }];
       return host === HERE && runstate ? { uuid, name: uuid, runstate, memoryMiB: 1, custom } : undefined;
     };
-    const start = (vm: string) => Promise.resolve(void (this.#guest(vm).runstate = Runstate.running));
+    const start = (vm: string) => {
+      if (!this.canStart) return Promise.reject(new VirtxError("storage_unavailable", "no storage"));
+      return Promise.resolve(void (this.#guest(vm).runstate = Runstate.running));
+    };
     const host: DrainedHost = {
       uuid: HERE,
       clock: () => this.time.now(),
@@ -158,6 +164,9 @@ class Scene {
         this.interrupted.add(hold);
         return { [Symbol.dispose]: () => this.interrupted.delete(hold) };
       },
+      owe: (vm) => Promise.resolve(void this.owed.set(vm, "after the maintenance")),
+      oweNow: (vm) => Promise.resolve(void (this.owed.has(vm) && this.owed.set(vm, "now"))),
+      repaid: (vm) => Promise.resolve(void this.owed.delete(vm)),
       shutDown: (vm, force) => {
         assert.ok(
           [...this.interrupted].some((hold) => hold.vm === vm),
@@ -235,6 +244,7 @@ Deno.test("each VM gets the mildest treatment that works and that its policy all
     await scene.restart(1_000);
     assert.deepEqual(await scene.reaches("drained"), MIXED_OUTCOMES, `${killedAtMs} ms`);
     assert.match(scene.state, /restart away on, nowhere here on, shutdown here off/);
+    assert.equal(scene.owed.get("shutdown"), "after the maintenance");
     await scene.drains.resume(true, "anna");
     await scene.time.pass(killedAtMs / 2);
     await scene.restart(1_000);
@@ -256,7 +266,7 @@ Deno.test("a drain that ignores memory limits restarts a guest on a full host", 
   const scene = new Scene({ a: { tied: "live", policy: "restart", large: true } });
   await scene.drain({ ignore_memory: true });
   await scene.reaches("drained");
-  assert.equal(scene.state, "a away on");
+  assert.deepEqual([scene.state, scene.owed.size], ["a away on", 0]);
 });
 
 Deno.test("a resume at any moment of a drain leaves no guest off", async () => {
@@ -329,6 +339,51 @@ Deno.test("a host that was off for a week shuts nothing down when it is back", a
   await scene.restart(7 * 86_400_000);
   assert.match((await scene.reaches("drained")).a ?? "", /^stayed: .* the deadline/);
   assert.equal(scene.state, "a here on");
+});
+
+Deno.test("a drain leaves each guest owed that an outage keeps it from starting", async () => {
+  const scene = new Scene({
+    moved: { tied: "live", policy: "restart" },
+    stuck: { tied: "live", policy: "restart" },
+    waits: { tied: "always", policy: "shutdown" },
+  });
+  scene.canStart = false;
+  await scene.drain();
+  await scene.time.until(() => scene.owed.has("stuck"), 60_000);
+  Object.assign(scene.guests.get("stuck") ?? {}, { tied: "always" });
+  await scene.reaches("drained");
+  assert.equal(scene.state, "moved away off, stuck here off, waits here off");
+  assert.deepEqual([scene.owed.has("moved"), scene.owed.get("stuck"), scene.owed.get("waits")], [
+    true,
+    "now",
+    "after the maintenance",
+  ]);
+  scene.owed.clear(); // as after a drain of 0.6.0
+  await scene.drains.resume(true, "anna");
+  await scene.reaches("resumed");
+  assert.deepEqual([...scene.owed.keys()].sort(), ["moved", "stuck", "waits"]);
+});
+
+Deno.test("a drain that virtxd was away from for a week has the guest started that it shut down", async () => {
+  const scene = new Scene({ a: { tied: "live", policy: "restart" } });
+  await scene.drain();
+  await scene.time.until(() => scene.owed.has("a"), 60_000);
+  await scene.restart(7 * 86_400_000);
+  await scene.reaches("drained");
+  assert.deepEqual([scene.state, scene.owed.get("a")], ["a here off", "now"]);
+});
+
+Deno.test("a VM that a user has stopped is started by neither the drain nor the resume", async () => {
+  for (const tied of ["live", "always"] as const) {
+    const scene = new Scene({ a: { tied, policy: "shutdown" } });
+    await scene.drain();
+    await scene.time.until(() => scene.owed.has("a"), 60_000);
+    await scene.drains.leaveOff("a");
+    await scene.reaches("drained");
+    await scene.drains.resume(true, "anna");
+    await scene.reaches("resumed");
+    assert.equal(scene.state, "a here off");
+  }
 });
 
 Deno.test("a VM that arrives during a drain leaves too, and one that was moved again is not fetched back", async () => {

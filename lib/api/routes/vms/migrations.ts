@@ -4,6 +4,7 @@ import {
   COPY_STEPS,
   DomainStatusSchema,
   MigrationVerdictSchema,
+  OWED_START_PATH,
   parseTargetCheck,
 } from "../../../wire/migrations.ts";
 import type { MigrationTargetUseCases } from "../../../vm/interfaces/use_cases.ts";
@@ -62,6 +63,21 @@ export function addMigrationOperations(endpoints: Endpoints, vms: MigrationTarge
     failures: ["conflict", "unavailable", "timeout", "refused"],
   }, async ({ uuid }) => {
     await vms.resumeArrived(uuid);
+    return respondEmpty(204);
+  });
+
+  endpoints.add({
+    id: "MigrationOwedStart",
+    access: "peer",
+    method: "post",
+    path: OWED_START_PATH,
+    tag: "Between hosts",
+    summary: "Start a VM as soon as possible that was shut down for its migration to this host",
+    body: { schema: z.object({ job: text("What it was shut down for").max(100) }).openapi("OwedStart") },
+    answers: { 204: { description: "This host keeps trying, unless a user stops the VM" } },
+    failures: ["conflict"],
+  }, async ({ uuid, body }) => {
+    await vms.oweStart(uuid, body.job);
     return respondEmpty(204);
   });
 

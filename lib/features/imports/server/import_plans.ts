@@ -126,11 +126,10 @@ export class ImportPlans {
 
   /** No original stays off because virtxd has restarted, or vSphere was away for a while. */
   async finishInterrupted(): Promise<void> {
-    const { unfinished, core, context } = this.o;
-    if (core.unsure()) return;
+    const { unfinished, context } = this.o;
     for (const [key, plan] of await unfinished.all()) {
       // One long download must not hold up the others.
-      this.#cutovers.resume(key, (held) => this.#reopen(held, key, plan))
+      this.#cutovers.resume(key, plan.vms[0]?.name ?? key, (held) => this.#reopen(held, key, plan))
         .catch((error) => logPeriodicFailure(context.log, "cannot finish an import", error));
     }
   }

@@ -124,7 +124,7 @@ export class Replicator implements AsyncDisposable {
 
   /** Those of the replications that this host looks after. */
   statuses(own: readonly Replication[] = this.#own()): readonly Status[] {
-    const { clock, inventory } = this.site;
+    const { clock, inventory, owed } = this.site;
     return own.map((record) => {
       const { vm, role } = record;
       const status = receives(role)
@@ -138,6 +138,8 @@ export class Replicator implements AsyncDisposable {
           error_fields: undefined,
         };
       }
+      const interruption = role === "source" && owed.problemOf(vm);
+      if (interruption) Object.assign(status, withFields("error", interruption));
       if (role === "source") return { ...status, ...startFieldsOf(inventory.vm(vm)?.custom ?? []) };
       return { ...status, ...withFields("error", this.#failures.get(vm) ?? "") };
     });
@@ -338,7 +340,11 @@ export class Replicator implements AsyncDisposable {
     if ((role === "promoting" || isResuming) && !this.replicas.locks.isLocked(vm)) {
       inBackground(this.#reporting(vm, () => this.promotions.resume(vm)));
     }
-    if (role === "superseded") this.#pause(vm, "pausing a VM whose replica was promoted while it ran");
+    if (role === "superseded") {
+      inBackground(this.site.owed.cancel(vm, "start"));
+      inBackground(this.site.owed.cancel(vm, "resume"));
+      this.#pause(vm, "pausing a VM whose replica was promoted while it ran");
+    }
   }
 
   #expireDiscarded(own: readonly Replication[], remotes: readonly Remote[]): void {

@@ -73,7 +73,7 @@ Deno.test("a kill at any step leaves a true point in time, and one VM", async (t
           ? roles.indexOf("source") + 1
           : undefined;
       }, 180_000);
-      await vm.desk.sh("virtx vm start web"); // it may run already
+      await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
       assert.deepEqual(await sites.running(vm), [vm.at]);
       assert.equal((await sites.desk(3 - vm.at).must("virsh list --all --name")).trim(), "");
       await vm.check(point);

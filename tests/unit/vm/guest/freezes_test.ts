@@ -9,6 +9,7 @@ import { Freezes } from "../../../../lib/vm/guest/freezes.ts";
 import { Thaws } from "../../../../lib/vm/guest/thaws.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
 import { SimulatedGuest } from "../../../support/simulated_guest.ts";
+import { NOTHING_OWED as owed } from "../../../support/nothing_owed.ts";
 
 const MINUTE = 60_000;
 
@@ -20,13 +21,14 @@ function scene(settings: Partial<SimulatedGuest> = {}) {
   const closing = new AbortController();
   const thaws = new Thaws({
     hypervisor,
+    owed,
     work: { exclusively: (_uuid, _verb, task) => task() },
     locks: { isLocked: () => lock.isHeld },
     timers,
     health,
     log,
   });
-  const freezes = new Freezes({ hypervisor, thaws, stopSignals: () => [closing.signal], timers, log });
+  const freezes = new Freezes({ hypervisor, owed, thaws, stopSignals: () => [closing.signal], timers, log });
   const copy = (steps = 1) => {
     const control = new OperationHandle();
     const run: { control: OperationHandle; outcome?: string; at?: number } = { control };
@@ -147,7 +149,7 @@ Deno.test("a VM that has opted out is only paused, without a warning", async () 
   assert.deepEqual([run.outcome, run.control.warning, guest.calls], ["crash", undefined, ["copy paused"]]);
 });
 
-Deno.test("a guest that a crash has left paused and frozen is resumed and thawed", async () => {
+Deno.test("a guest that a crash of 0.6.0 has left paused and frozen is resumed and thawed", async () => {
   const { guest, thaws } = scene({ isPaused: true, isFrozen: true });
   guest.xml = withMark(guest.xml, "frozen", "paused");
   await thaws.follow("vm");

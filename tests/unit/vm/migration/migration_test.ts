@@ -20,6 +20,7 @@ import { diskAt } from "../../../support/shared_storage.ts";
 import { VmHost } from "../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { hostEntry, numberedUuid, vmInfo } from "../../../support/vm_info.ts";
+import { Health } from "../../../../lib/diagnostics/health.ts";
 
 /**
  * Migrations on libvirt's test driver, which refuses to migrate: so a migration that begins here fails, and
@@ -45,11 +46,16 @@ class Fixture implements AsyncDisposable {
   private constructor(readonly host: VmHost, readonly peers: ScriptedPeers, readonly vm: string) {}
 
   static async create(
-    o: { readonly off?: boolean; readonly fault?: FaultHook; readonly log?: Logger } = {},
+    o: {
+      readonly off?: boolean;
+      readonly fault?: FaultHook;
+      readonly log?: Logger;
+      readonly health?: Health;
+    } = {},
   ): Promise<Fixture> {
     await using undo = new AsyncDisposableStack();
     const peers = new ScriptedPeers();
-    const host = undo.use(await VmHost.start(o.fault, peers, o.log));
+    const host = undo.use(await VmHost.start(o.fault, peers, o.log, undefined, o));
     const { inventory, monitor } = host.host;
     const arch = inventory.host(monitor.uuid)?.def.cpuarch;
     assert.ok(arch);
@@ -568,6 +574,23 @@ Deno.test("a VM whose target does not come back is taken back by registering it 
   await vms.register(vm);
   await vms.boot(vm, { cloud_init: [] });
   await fixture.shows(Runstate.running);
+});
+
+Deno.test("a guest that stands still for a silent target is a problem until that answers", async () => {
+  const health = new Health();
+  await using fixture = await Fixture.create({ health });
+  const { host, peers, vm } = fixture;
+  const problem = () => health.conditions.find(({ code }) => code === "guest_frozen");
+  await host.host.hypervisor.suspend(vm);
+  const absent = peers.there;
+  peers.there = undefined;
+  await fixture.afterCrash();
+  const { subject, reason } = await until("the problem", problem, 60_000);
+  assert.equal(subject, `vm:${vm}`);
+  assert.match(reason, /VM "web" is still paused after its migration/);
+  peers.there = absent;
+  await fixture.settled();
+  await until("the end of the problem", () => !problem() || undefined, 60_000);
 });
 
 Deno.test("a guest that is off here and is at the target: the definition here goes, the file moves", async () => {

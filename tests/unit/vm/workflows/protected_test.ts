@@ -2,7 +2,9 @@
 /** Workflows on VMs with high availability. */
 import assert from "node:assert/strict";
 import { Runstate } from "../../../../lib/model/enums.ts";
+import { VirtxError } from "../../../../lib/model/error.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
+import { replaced } from "../../../support/cli_in_process.ts";
 import { HaHost } from "../../../support/ha/ha_host.ts";
 
 Deno.test("a protected VM stays wanted during a workflow, and HA leaves it alone", async (t) => {
@@ -37,4 +39,17 @@ Deno.test("a protected VM stays wanted during a workflow, and HA leaves it alone
     assert.deepEqual(between, [[Runstate.poweroff, "running"]]);
     assert.deepEqual(await now(), [Runstate.poweroff, "stopped"]);
   });
+});
+
+Deno.test("a protected VM stays wanted while it is owed a start", async () => {
+  await using ha = await HaHost.start();
+  const vm = await ha.protectedVm();
+  const { hypervisor } = ha.host.host;
+  using _refusing = replaced(hypervisor, "start", () => Promise.reject(new VirtxError("refused", "no")));
+  const restart = { verb: "restart", stop: { force: 0 }, start: { cloud_init: [] } } as const;
+  await assert.rejects(ha.host.vms.workflows.run(vm, restart, new OperationHandle()), /keeps trying/);
+  await ha.steps(8);
+  assert.equal((await ha.record(vm))?.desired, "running");
+  await ha.host.vms.shutdown(vm, { force: 0 });
+  assert.equal((await ha.record(vm))?.desired, "stopped");
 });

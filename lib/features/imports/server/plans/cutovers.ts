@@ -2,7 +2,7 @@
 import type { FeatureHost } from "../../../../daemon/feature.ts";
 import type { Vm } from "../../../../model/api.gen.ts";
 import { HostState } from "../../../../model/enums.ts";
-import { errorMessage, ignoring, VirtxError } from "../../../../model/error.ts";
+import { errorMessage, ignoring, isHung, VirtxError } from "../../../../model/error.ts";
 import { noFault } from "../../../../std/fault.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
@@ -69,12 +69,22 @@ export class Cutovers {
   }
 
   /** Finishes a cutover of this host, one way or the other. */
-  async resume(key: string, open: (held: AsyncDisposableStack) => Promise<CutoverRequest>): Promise<void> {
+  async resume(
+    key: string,
+    name: string,
+    open: (held: AsyncDisposableStack) => Promise<CutoverRequest>,
+  ): Promise<void> {
     if (this.#turns.isLocked(key)) return;
+    const unsure = this.o.core.unsure();
+    if (unsure) return this.#report(key, name, unsure);
     await this.#inTurn({ key }, async () => {
       await using held = new AsyncDisposableStack();
       const record = await this.read(key);
       if (this.#isOpenHere(record)) await this.#carryOut(await open(held), record, record);
+    }).catch((error) => {
+      // Without the shared storage, the review cannot read the record.
+      if (isHung(error)) this.#report(key, name, error);
+      throw error;
     });
   }
 
@@ -142,13 +152,16 @@ export class Cutovers {
   async #review(key: string, failure?: unknown): Promise<void> {
     const { unfinished, context: { health } } = this.o;
     const record = await this.read(key);
-    if (this.#isOpenHere(record)) {
-      const reason = `the import of VM "${record.name}" is unfinished: ${errorMessage(failure)}`;
-      health.report(`import ${key}`, { code: "import_unfinished", reason });
-    } else {
+    if (this.#isOpenHere(record)) this.#report(key, record.name, failure);
+    else {
       health.clear(`import ${key}`);
       await unfinished.set(key, undefined);
     }
+  }
+
+  #report(key: string, name: string, failure: unknown): void {
+    const reason = `the import of VM "${name}" is unfinished: ${errorMessage(failure)}`;
+    this.o.context.health.report(`import ${key}`, { code: "import_unfinished", reason });
   }
 
   #isOpenHere(record: StoredRecord | undefined): record is StoredRecord {

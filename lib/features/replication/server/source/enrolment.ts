@@ -191,6 +191,8 @@ export async function withdraw(
     if (record?.role === "superseded" && site.inventory.vm(vm)) {
       await site.remoteVms.change(vm, (now) => now && { ...now, isReleased: true });
     }
+    // Without the record, nothing would keep it from starting while it runs at the remote.
+    if (force && (warning || record?.role !== "source")) await site.owed.cancel(vm, "start");
     if (force || !record) await replications.change(vm, () => undefined);
     else if (!await replaceRecord(site, record, undefined)) {
       throw new VirtxError("conflict", "its role has changed");

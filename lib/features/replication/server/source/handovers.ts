@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { RuntimeFacts } from "../../../../domain_xml/copies/guest_hardware.ts";
 import { alsoAbortedBy } from "../../../../std/notices.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
@@ -78,7 +77,7 @@ export class Handovers {
     options: Options,
     control: WorkflowControl,
   ): Promise<void> {
-    const { useCases, vms, runs } = this.#site;
+    const { useCases, vms, runs, owed } = this.#site;
     const senders = this.#senders;
     vms.find(vm, VERB);
     runs.requireNone(vm, vms.what(vm, VERB));
@@ -99,7 +98,7 @@ export class Handovers {
       return checked;
     });
     const terms = {
-      starts: !OFF.includes(vms.find(vm, VERB).runstate),
+      starts: !OFF.includes(vms.find(vm, VERB).runstate) || owed.of(vm, "start") !== undefined,
       keepsFirewall: !options.allow_weaker_firewall,
       guest,
       isFinal: options.no_replica || undefined,
@@ -156,6 +155,7 @@ export class Handovers {
     const standing = await this.#remotes.consult(record, true);
     const outcome = afterYielding(record.generation, record.promise?.point, standing);
     if (outcome === "wait") throw new VirtxError("unavailable", "the remote is still promoting its replica");
+    if (outcome !== "resume") await site.owed.cancel(vm, "start");
     if (outcome === "retire" && await this.#isAsHandedOver(record)) {
       const warning = await demote(
         site,
@@ -166,17 +166,15 @@ export class Handovers {
       if (warning) this.#controls.get(vm)?.warn(warning);
       return;
     }
-    const isSettled = await replaceRecord(site, record, {
+    // 0.6.0 had no record of a suspended guest but the promise.
+    const isUnrecorded = outcome === "resume" && record.promise?.isSuspended && !site.owed.of(vm, "start");
+    if (isUnrecorded && (await site.hypervisor.kept(vm)).managedSave) {
+      await site.owed.owe(vm, { action: "start", job: "a switchover", isSuspended: true });
+    }
+    await replaceRecord(site, record, {
       role: outcome === "resume" ? "source" : "superseded",
       promise: undefined,
     });
-    // A switchover that is still under way resumes the guest itself.
-    if (isSettled && outcome === "resume" && record.promise?.isSuspended && !this.#controls.has(vm)) {
-      if (!(await site.hypervisor.kept(vm)).managedSave) return;
-      await site.useCases.boot(vm, { cloud_init: [] }).catch((error) =>
-        logFailure(site.log, "warn", "cannot resume a suspended guest", error, { vm })
-      );
-    }
   }
 
   /** 0.4.0 could leave a replica wrong for good, and a switchover would make that the VM. */
@@ -213,8 +211,7 @@ export class Handovers {
         onWritten: () => {},
       }).sendMemory(memory);
     }
-    const { isFinal } = terms;
-    const promise = { id: crypto.randomUUID(), host: site.hostUuid, point, stamp, isSuspended, isFinal };
+    const promise = { id: crypto.randomUUID(), host: site.hostUuid, point, stamp, isFinal: terms.isFinal };
     await site.work.onStorage(vm, VERB, async () => {
       const isAsSent = !memory || (await site.hypervisor.kept(vm)).managedSave;
       const isYielded = isAsSent && await this.#isAsHandedOver({ ...record, promise }) &&

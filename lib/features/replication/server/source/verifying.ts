@@ -8,7 +8,7 @@ import { VirtxError } from "../../../../model/error.ts";
 import { given } from "../../../../std/given.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
-import { whilePaused } from "../../../../vm/guest/pauses.ts";
+import { whilePaused } from "../../../../vm/owed/pauses.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { mapped } from "../../model/settings.ts";
 import {
@@ -142,7 +142,9 @@ export class Verifying {
     await whileReadable(site, this.#o, async ({ runstate, epoch }) => {
       if (site.monitor.ioPauses.has(vm)) throw new VirtxError("conflict", "an I/O error has paused it");
       // The files must show all that was written before the replica's checkpoint.
-      if (runstate === Runstate.running) await whilePaused(site, vm);
+      if (runstate === Runstate.running) {
+        await whilePaused(site, vm, "the verification of its replica", () => Promise.resolve());
+      }
       this.#epoch = epoch;
       for (const { key, chain } of left) {
         const content = await site.storage.layers.content(chain);

@@ -208,11 +208,15 @@ export class Promotions {
   }
 
   async #start(vm: string, control?: WorkflowControl): Promise<VirtxError | undefined> {
+    const { monitor, owed, useCases } = this.#site;
+    using _held = owed.hold(vm, "start");
     try {
-      await this.#site.useCases.boot(vm, { cloud_init: [] }, control);
+      await useCases.boot(vm, { cloud_init: [] }, control);
     } catch (error) {
-      if (error instanceof VirtxError) return error;
-      throw error;
+      if (!(error instanceof VirtxError)) throw error;
+      if (monitor.domain(vm)?.runstate === Runstate.running) return undefined;
+      owed.report(vm, "start", error.detail);
+      return error;
     }
   }
 
@@ -364,6 +368,10 @@ export class Promotions {
     });
     let isRaised = false;
     const raise = async (): Promise<void> => {
+      // Its source has stopped the guest, and can no longer give it back.
+      if (isSwitchover && promotion.starts) {
+        await this.#site.owed.owe(vm, { action: "start", job: "a switchover" });
+      }
       isRaised = true; // also if the write only seems to fail
       await replaceRecord(this.#site, record, {
         role: "source",
