@@ -29,6 +29,9 @@ if ("WorkerGlobalScope" in globalThis) {
   const { serveAgent } = await import("./lib/features/networks/server/agent/agent.ts");
   await serveAgent();
   Deno.exit(0);
+} else if (Deno.args[0] === "--stop-guests") {
+  const { stopGuests } = await import("./lib/serve/stop_guests.ts");
+  Deno.exit(await stopGuests());
 } else if (Deno.args[0] === "--self-test") {
   const { selfTest } = await import("./lib/serve/self_test.ts");
   await selfTest();

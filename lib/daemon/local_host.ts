@@ -2,6 +2,7 @@
 import { Inventory } from "../cluster/inventory/inventory.ts";
 import { HostMonitor } from "../host/monitor.ts";
 import { PauseTimes } from "../host/pause_times.ts";
+import { ShutdownMark } from "../host/shutdown_mark.ts";
 import { definitionDirectory } from "../libvirt/calls/uri.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { startLibvirtCommand } from "../posix/distribution.ts";
@@ -21,6 +22,8 @@ export interface LocalHost {
   /** Keeps the hosts and VMs of the cluster. Those of this host are in it already. */
   readonly inventory: Inventory;
   readonly monitor: HostMonitor;
+  /** Whether this host has shut its guests down, and come up again without emptying /run. */
+  readonly wasSoftRebooted: boolean;
 }
 
 /**
@@ -47,6 +50,7 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
         }),
     ),
   );
+  const shutdownMark = new ShutdownMark(directories.run);
   const monitor = held.use(
     new HostMonitor({
       hypervisor,
@@ -55,6 +59,7 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
       domainType: config.domainType,
       health,
       definitionDirectory: definitionDirectory(config.libvirtUri),
+      shutdownMark,
       sampleIntervalMs: config.sampleInterval,
       clock,
       log,
@@ -72,5 +77,5 @@ export async function openHost(held: AsyncDisposableStack, context: StartContext
     ),
   );
   await monitor.rememberIoPauses(new PauseTimes(`${directories.run}/${hostUuid}.pauses`, log));
-  return { hostUuid, libc, hypervisor, inventory, monitor };
+  return { hostUuid, libc, hypervisor, inventory, monitor, wasSoftRebooted: await shutdownMark.clear() };
 }

@@ -268,6 +268,13 @@ export const SETTINGS = {
     default: 30_000,
     help: "How long running requests and operations may continue after SIGTERM.",
   }),
+  guestShutdownTimeout: setting({
+    group: "operation",
+    type: duration(0, 1_500_000),
+    default: 300_000,
+    help: "How long all guests together have to shut down when their host does. The rest are then " +
+      "powered off. Set it in the file: virtxd-guests.service does not see the daemon's flags.",
+  }),
 };
 
 export type SettingName = keyof typeof SETTINGS;

@@ -32,7 +32,7 @@ import { leaseProblems } from "./lease_problems.ts";
 import { neighbourProblems } from "./neighbour_problems.ts";
 import { networkAdvice } from "../features/networks/doctor/network_advice.ts";
 import { permissionProblems } from "./permission_problems.ts";
-import { bootProblems, serviceProblems } from "./service_problems.ts";
+import { bootProblems, serviceProblems, shutdownAdvice } from "./service_problems.ts";
 import { startProblems } from "./start_problems.ts";
 import {
   hungPoolProblems,
@@ -143,6 +143,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     problems,
     "the platform",
     async () => [
+      ...systemd && (isMember || isSingle) ? await shutdownAdvice(systemd) : [],
       ...storageAdvice(libc),
       ...await importAdvice(),
       ...await secureBootToolAdvice(),

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
+import { GUESTS_SERVICE, START_GUESTS_SERVICE } from "../setup/guests_unit.ts";
 import { servingDaemon } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
 import type { Problem } from "../setup/problems.ts";
@@ -31,6 +32,15 @@ export async function serviceProblems(systemd: Systemd): Promise<readonly Proble
     });
   }
   return problems;
+}
+
+/** Advice only, since a host that was upgraded by a new executable has worked without that unit. */
+export async function shutdownAdvice(systemd: Pick<Systemd, "isActive">): Promise<readonly Problem[]> {
+  if (await systemd.isActive(GUESTS_SERVICE)) return [];
+  return [{
+    what: `${GUESTS_SERVICE} is not active, so a shutdown of this host may cut the power of its guests`,
+    todo: START_GUESTS_SERVICE,
+  }];
 }
 
 /** Those of the services that are not enabled. */

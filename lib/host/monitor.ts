@@ -41,6 +41,7 @@ import { HostUsage } from "./usage.ts";
 import type { DiskSizes } from "./vm_figures.ts";
 import { type KernelMemory, readKernelMemory } from "./kernel_memory.ts";
 import { type LedgerVm, MemoryLedger } from "./memory_ledger.ts";
+import type { ShutdownMark } from "./shutdown_mark.ts";
 
 export type { DefinedDomain, LocalDomain } from "./local_domains.ts";
 
@@ -58,6 +59,7 @@ export interface HostMonitorOptions {
   readonly sampleIntervalMs: number;
   /** See {@link DefinitionFiles}. Without it, definitions are compared after each sample. */
   readonly definitionDirectory?: string | undefined;
+  readonly shutdownMark?: Pick<ShutdownMark, "isSet"> | undefined;
 }
 
 /** Lifecycle events after which the definition may have changed, or the domain may be gone. */
@@ -208,6 +210,11 @@ export class HostMonitor implements AsyncDisposable {
    */
   get staleSince(): number | undefined {
     return this.#staleSince;
+  }
+
+  /** Whether this host is shutting down. No guest may start then, and none ends on purpose. */
+  get isShuttingDown(): boolean {
+    return this.#o.shutdownMark?.isSet ?? false;
   }
 
   /** Grows whenever a domain may have changed, other than in its figures. */

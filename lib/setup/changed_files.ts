@@ -42,6 +42,7 @@ export class ChangedFiles implements Disposable {
   async link(target: string, path: string): Promise<boolean> {
     if (await lookAt(path) !== undefined) return false;
     this.#remember(path, undefined);
+    this.#files.makeDirectory(path.slice(0, path.lastIndexOf("/")), 0o755);
     this.#files.link(target, path);
     return true;
   }

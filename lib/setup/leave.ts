@@ -14,6 +14,7 @@ import { readIfAny } from "../posix/read_if_any.ts";
 import { PRIVATE, READABLE } from "./changed_files.ts";
 import { withoutOurLines } from "./daemon_settings.ts";
 import { requireRoot } from "./examination.ts";
+import { GUESTS_SERVICE, removeGuestsUnit } from "./guests_unit.ts";
 import { removeLeases } from "./lease_setup.ts";
 import { servingDaemon } from "./libvirt_setup.ts";
 import { GROUP_FILE, LEAVING } from "./membership.ts";
@@ -150,7 +151,7 @@ async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<v
   }
 }
 
-/** Stops these services, and the network agent. */
+/** Stops these services, and those that virtxd has started. */
 async function stopEach({ systemd, report, fault }: SetupTools, services: readonly string[]): Promise<void> {
   if (systemd === undefined) return;
   const agent = await systemd.isEnabled(AGENT_SERVICE) ? [AGENT_SERVICE] : [];
@@ -159,6 +160,8 @@ async function stopEach({ systemd, report, fault }: SetupTools, services: readon
     report.step("stopped", service);
     await fault(service);
   }
+  // Its guests keep running, and an undo starts it with virtxd.
+  await systemd.pause(GUESTS_SERVICE);
 }
 
 async function stopServices(tools: SetupTools): Promise<void> {
@@ -170,10 +173,9 @@ async function stopServices(tools: SetupTools): Promise<void> {
   report.step("closed", libvirt, "to other hosts");
 }
 
-async function removeFiles(
-  { files, report, fault }: SetupTools,
-  ofLibvirt: readonly string[] = [],
-): Promise<void> {
+async function removeFiles(tools: SetupTools, ofLibvirt: readonly string[] = []): Promise<void> {
+  const { files, report, fault } = tools;
+  await removeGuestsUnit(tools);
   for (const path of [UNIT_PATH, SERF_UNIT_PATH, NETWORK_UNIT_PATH]) {
     const unit = await readIfAny(path);
     if (unit !== undefined && isOurUnit(unit)) await files.remove(path);

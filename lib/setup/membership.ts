@@ -6,6 +6,7 @@ import { type Credentials, CredentialStore } from "../pki/credentials.ts";
 import { newSerfKey } from "../serf/keyring.ts";
 import { PRIVATE, READABLE } from "./changed_files.ts";
 import type { HostPlan } from "./examination.ts";
+import { renewGuestsUnit } from "./guests_unit.ts";
 import { servingDaemon, tcpSocket, writeLibvirtFiles } from "./libvirt_setup.ts";
 import { awaitListener, SERF_RPC } from "./listening.ts";
 import { renewNetworkUnit } from "./network_unit.ts";
@@ -74,6 +75,7 @@ export async function writeMembership(
   if (plan.unit !== undefined) await write(UNIT_PATH, plan.unit, READABLE, "virtxd's service");
   else if (await removeOwnUnit(tools)) changes++;
   await renewNetworkUnit(tools, plan.program);
+  if (await renewGuestsUnit(tools, plan.program)) changes++;
   await write(GROUP_FILE, GROUP, READABLE, "the group that may use virtxd");
   const link = await linkClient(tools, plan.program);
   if (link !== undefined) await note(true, link, "the command line");
@@ -117,6 +119,7 @@ export async function renewUnit(
   { unit, program }: Pick<HostPlan, "unit" | "program">,
 ): Promise<void> {
   await renewNetworkUnit(tools, program);
+  if (await renewGuestsUnit(tools, program)) await requireRestart(tools);
   if (unit === undefined) return void await removeOwnUnit(tools);
   if (await readIfAny(UNIT_PATH) === unit) return;
   await requireRestart(tools);

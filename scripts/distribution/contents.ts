@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { cp } from "node:fs/promises";
-import { dirname } from "node:path";
+import { basename, dirname } from "node:path";
 import { gzipSync } from "node:zlib";
+import { guestsUnit, guestsUnitPaths, PACKAGED_UNITS } from "../../lib/setup/guests_unit.ts";
 import { GROUP } from "../../lib/setup/membership.ts";
 import { networkUnit, PACKAGED_NETWORK_UNIT_PATH } from "../../lib/setup/network_unit.ts";
 import {
@@ -57,7 +58,7 @@ if ${HAS_SYSTEMD}; then systemctl daemon-reload && systemctl try-restart virtxd-
 
 /** Shell commands for before a removal. The keys, the settings and the VMs stay. */
 export const BEFORE_REMOVAL =
-  `if ${HAS_SYSTEMD}; then systemctl disable --now virtxd.service virtxd-network.service || true; fi
+  `if ${HAS_SYSTEMD}; then systemctl disable --now virtxd.service virtxd-network.service || true; systemctl stop virtxd-guests.service || true; fi
 rm -rf /var/cache/virtxd`;
 
 /**
@@ -85,6 +86,9 @@ export async function layOut(root: string, executable: string = BUILT_EXECUTABLE
     await placeFor(PACKAGED_NETWORK_UNIT_PATH),
     networkUnit(PACKAGED_PROGRAM, PACKAGED_MARK),
   );
+  const guests = guestsUnitPaths(PACKAGED_UNITS);
+  await Deno.writeTextFile(await placeFor(guests.unit), guestsUnit(PACKAGED_PROGRAM, PACKAGED_MARK));
+  await Deno.symlink(`../${basename(guests.unit)}`, await placeFor(guests.link));
   await Deno.writeTextFile(await placeFor("/usr/lib/sysusers.d/virtxd.conf"), GROUP);
   await must(["chmod", "-R", "u=rwX,go=rX", root]); // whatever the umask is
 }

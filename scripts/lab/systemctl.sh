@@ -3,7 +3,7 @@
 # systemctl for lab hosts, which have no systemd. It starts a service by the command line of its unit, with the rights that the
 # unit leaves it, and remembers which ones start at boot. Sockets are only remembered: libvirtd gets none from it, and opens those
 # for TCP and TLS itself.
-# It also mounts the bind mounts of mount units.
+# It also mounts the bind mounts of mount units. virtxd-guests is only remembered, since these hosts never shut down.
 # By the name systemd-run it starts a command beside the services.
 set -eu
 case $0 in
@@ -112,6 +112,7 @@ start() {
     *.mount) change_mount start; return ;;
     sanlock | wdmd) start_sanlock && return ;;
     *.socket) touch "/run/$unit" && return ;;
+    virtxd-guests) find_unit && touch "/run/$unit" && return ;;
     libvirtd | virtproxyd | virtqemud | virtsecretd | virtnetworkd) start_libvirt && return ;;
   esac
   find_unit
@@ -121,7 +122,12 @@ start() {
   fi
   set -- $(setting ExecStart)
   capabilities=$(setting CapabilityBoundingSet | tr 'A-Z ' 'a-z,' | sed 's/cap_/+/g')
-  [ "$unit" != virtxd ] || start_mounter
+  if [ "$unit" = virtxd ]; then
+    start_mounter
+    for directory in /etc /usr/lib; do
+      [ ! -e "$directory/systemd/system/virtxd.service.wants/virtxd-guests.service" ] || touch /run/virtxd-guests
+    done
+  fi
   [ -z "$capabilities" ] || set -- /usr/bin/setpriv --no-new-privs --bounding-set="-all,$capabilities" -- "$@"
   program=$1
   shift
@@ -132,7 +138,7 @@ start() {
 stop() {
   case $unit in
     *.mount) change_mount stop; return ;;
-    *.socket) rm -f "/run/$unit" && return ;;
+    *.socket | virtxd-guests) rm -f "/run/$unit" && return ;;
     libvirtd | virtproxyd | virtqemud | virtsecretd | virtnetworkd) signal=TERM ;;
     *) find_unit && signal=$(setting KillSignal) ;;
   esac
@@ -144,7 +150,7 @@ act() {
   case $action in
     is-active)
       case $unit in
-        *.socket) [ -e "/run/$unit" ] ;;
+        *.socket | virtxd-guests) [ -e "/run/$unit" ] ;;
         *.mount) find_unit && mountpoint -q "$(setting Where)" ;;
         *) start-stop-daemon --status --pidfile "/run/$unit.pid" ;;
       esac

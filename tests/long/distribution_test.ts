@@ -15,7 +15,8 @@ installed() {
   setpriv --reuid=nobody --regid=nogroup --clear-groups virtx version | grep -q '^virtx.* ${project.version}'
   virtxd --version | grep -qx 'virtxd ${project.version}'
   getent group virtx
-  systemd-analyze verify --recursive-errors=no virtxd.service
+  systemd-analyze verify --recursive-errors=no virtxd.service virtxd-guests.service
+  test -e /usr/lib/systemd/system/virtxd.service.wants/virtxd-guests.service
   [ "$(systemctl is-enabled virtxd)" = disabled ]
   man virtxd | grep -q 'vm migrate'
   bash -c '. /usr/share/bash-completion/completions/virtx && complete -p virtx'

@@ -36,6 +36,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "host/certificate_reloads.ts": [1, "its own record"],
   "host/pause_times.ts": [2, "its own record"],
   "host/serial_logs.ts": [3, "log rotation"],
+  "host/shutdown_mark.ts": [2, "its own marker"],
   "libvirt/apparmor.ts": [1, "a profile that libvirt generates"],
   "libvirt/hypervisor.ts": [1, "the binding"],
   "libvirt/migration/remote.ts": [1, "the binding"],

@@ -36,7 +36,7 @@ export const DomainState = {
 } as const;
 
 /** virDomainPausedReason and virDomainRunningReason, for domains that are still starting or arriving. */
-export const PausedReason = { user: 1, migration: 2, save: 3, startingUp: 11 } as const;
+export const PausedReason = { user: 1, migration: 2, save: 3, watchdog: 6, startingUp: 11 } as const;
 export const RunningReason = { postcopy: 10, postcopyFailed: 11 } as const;
 
 /** virDomainShutoffReason */

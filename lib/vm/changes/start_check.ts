@@ -21,7 +21,10 @@ import { vlanProblem } from "./vlan_support.ts";
 /** Dependencies of {@link StartCheck}. */
 export interface StartCheckOptions {
   readonly hypervisor: Pick<Hypervisor, "activeNetworks" | "driver">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "context" | "hasBridge" | "hasInterface" | "startLimits">;
+  readonly monitor: Pick<
+    HostMonitor,
+    "uuid" | "context" | "hasBridge" | "hasInterface" | "isShuttingDown" | "startLimits"
+  >;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly inventory: Pick<Inventory, "host">;
 }
@@ -35,6 +38,10 @@ export class StartCheck {
 
   constructor(options: StartCheckOptions) {
     this.#o = options;
+  }
+
+  get isHostShuttingDown(): boolean {
+    return this.#o.monitor.isShuttingDown;
   }
 
   /** What this host lacks of the VM's needs. @param hasGuest whether its guest still has its hugepages */

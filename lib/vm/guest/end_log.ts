@@ -57,7 +57,10 @@ export interface EndLogOptions {
   readonly file: string;
   /** Whether this is the first virtxd since the host booted. */
   readonly hasBooted: boolean;
-  readonly monitor: Pick<HostMonitor, "domain" | "domains" | "ends" | "onEvent" | "onSample">;
+  readonly monitor: Pick<
+    HostMonitor,
+    "domain" | "domains" | "ends" | "isShuttingDown" | "onEvent" | "onSample"
+  >;
   readonly hypervisor: Pick<Hypervisor, "state" | "qemuPid" | "wasKilled" | "announceEnd">;
   readonly leases: Pick<Leases, "secondsLeft" | "member">;
   readonly announce: (vm: string, end: GuestEnd) => void;
@@ -168,6 +171,8 @@ export class EndLog implements AsyncDisposable {
       const causes: Partial<Record<number, EndCause>> = {
         [StoppedDetail.shutdown]: this.#o.monitor.ends.wasSignalled(vm) ? "signal" : "shutdown",
         [StoppedDetail.failed]: "crashed",
+        ...this.#o.monitor.isShuttingDown &&
+          { [StoppedDetail.shutdown]: "host_down", [StoppedDetail.destroyed]: "host_down" },
       };
       inBackground(this.#end(vm, run, causes[event.detail]));
     }

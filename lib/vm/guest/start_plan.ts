@@ -107,6 +107,9 @@ async function hostObstacles(
       ...fieldIssue(field, joinedMessages(issues)),
     }));
 
+  if (startCheck.isHostShuttingDown) {
+    return combined("host_refused", [fieldIssue("host", msg`its host is shutting down`)]);
+  }
   if (isAhead) {
     if (!await hypervisor.isPersistent(uuid)) {
       return combined("conflict", [fieldIssue("vm", msg`it has no definition, so it ends with its guest`)]);

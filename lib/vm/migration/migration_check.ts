@@ -25,7 +25,7 @@ import { networkName } from "../../placement/from_inventory.ts";
 /** Dependencies of {@link TargetChecker}. */
 export interface TargetCheckerOptions {
   readonly hypervisor: AskedLibvirt & Pick<Hypervisor, "encryptionProblem" | "phantom" | "schema">;
-  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "memory">;
+  readonly monitor: Pick<HostMonitor, "uuid" | "hasBridge" | "withPresentVms" | "memory" | "isShuttingDown">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
@@ -105,6 +105,7 @@ export class TargetChecker {
    */
   async #settings({ live }: TargetCheck, obstacles: Obstacles): Promise<string | undefined> {
     const { storage, hostSettings, monitor } = this.#o;
+    obstacles.require(!monitor.isShuttingDown, "maintenance", msg`it is shutting down`);
     if (await storage.refusal()) return undefined;
     const { maintenance, cordon, migrationAddress: address } = await hostSettings.of(monitor.uuid);
     if (maintenance) obstacles.require(false, "maintenance", maintenanceReason(maintenance));

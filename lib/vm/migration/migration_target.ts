@@ -25,7 +25,7 @@ export interface MigrationTargetOptions extends TargetCheckerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: Pick<
     HostMonitor,
-    "uuid" | "hasBridge" | "withPresentVms" | "memory" | "refresh" | "domain"
+    "uuid" | "hasBridge" | "isShuttingDown" | "withPresentVms" | "memory" | "refresh" | "domain"
   >;
   readonly registry: Registry;
   readonly rekeying: Rekeying;

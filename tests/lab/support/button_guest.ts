@@ -25,7 +25,7 @@ export async function installButtonGuest(host: LabHost, path: string): Promise<v
   sector.set(new TextEncoder().encode(TEXT), CODE.length / 2);
   sector.set([0x55, 0xaa], 510);
   const raw = `/tmp/${crypto.randomUUID()}.raw`;
-  await Deno.writeFile(await host.path(raw), sector);
+  await host.exec(["sh", "-c", `base64 --decode >${raw}`], { stdin: sector.toBase64() });
   await host.exec(["truncate", "--size=32M", raw]);
   await host.exec(["qemu-img", "convert", "-f", "raw", "-O", "qcow2", raw, path]);
 }

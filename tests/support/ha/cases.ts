@@ -64,6 +64,14 @@ export const CASES: readonly Case[] = [
   named("the first of two hosts dies", "virt2 virt2", [CUT], PAIR),
   named("the second of two hosts dies", "virt1 virt1", ["10 power-cut virt2"], PAIR),
   named("a host is shut down cleanly", "virt3", ["10 shutdown virt1"]),
+  named("a host shuts its guests down, and takes long to go down itself", "virt2", [
+    "10 shutting-down virt1, for: 4m",
+  ]),
+  named("a host that shuts down takes no VM", "virt3", ["5 shutting-down virt2, for: 4m", CUT]),
+  named("all hosts shut down, and one comes back late", "virt1 virt2 virt3", [
+    "10 shutting-down all, for: 20s",
+    "31 power-cut virt2, for: 1m",
+  ], ONE_EACH),
   named("a host reboots before its lease is dead", "virt1", [`${CUT}, for: 5s`], {
     boot: "20s",
     hosts: "[{name: virt1, memory: 2GiB}, virt2, virt3]",

@@ -101,6 +101,10 @@ export const MUTANTS: readonly Mutant[] = [
   ["crashes are never forgotten", "vms", "hadTrouble &&", "false &&"],
   ["a host tries for ever", "vms", "record.attempts >= ATTEMPTS", "false"],
   ["a guest restarts on a host in maintenance", "vms", "hosts.isInMaintenance(me.host)", "false"],
+  ["the shutdown of a host stops its VMs", "vms", "hosts.isShuttingDown(me.host)", "false"],
+  ["a host that shuts down takes VMs", "hosts", "if (this.isShuttingDown(uuid))", "if (false)"],
+  ["the first host after a shutdown takes all", "claims", "(home !== me.host", "(proof && home !== me.host"],
+  ["a released VM does not go home", "claims", `hosts.proofAgainst(vm.record) === "rejoined"`, "false"],
   ["a host that has failed is not avoided", "claims", "!record.avoid.includes(host)", "true"],
   [
     "a VM may kill all hosts",

@@ -13,7 +13,7 @@ const SLOW_DISK_MS = 50;
 const MIN_IOPS = 0.5;
 const MAJOR_FAULTS_PER_S = 10;
 const GUEST_SWAP_KIB_PER_S = 256;
-/** Windows counts every page that it reads from a disk as swapped in, so that only matters if little is free. */
+/** Windows counts each page that it reads from a disk as swapped in, so memory must be scarce too. */
 const SWAPPING_FROM_USE = 0.8;
 const MEMORY_STALL_PERCENT = 20;
 

@@ -2,6 +2,7 @@
 import type { Hypervisor } from "../../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../../libvirt/ignore_not_found.ts";
 import type { HaStatus } from "../../../model/api.gen.ts";
+import { GUESTS_SERVICE, START_GUESTS_SERVICE } from "../../../setup/guests_unit.ts";
 import type { Problem } from "../../../setup/problems.ts";
 import type { Systemd } from "../../../setup/systemd.ts";
 
@@ -11,19 +12,18 @@ export async function haProblems(
     readonly vms: readonly { readonly uuid: string; readonly name: string }[];
   },
   hypervisor: Pick<Hypervisor, "kept">,
-  systemd: Pick<Systemd, "isEnabled"> | undefined,
+  systemd: Pick<Systemd, "isActive" | "isEnabled"> | undefined,
 ): Promise<readonly Problem[]> {
   if (vms.length === 0) return [];
   const problems: Problem[] = [];
   if (objection !== undefined) {
     problems.push({ what: `This host cannot restart other hosts' VMs: ${objection}` });
   }
-  if (await systemd?.isEnabled("libvirt-guests")) {
+  if (await systemd?.isEnabled("libvirt-guests") && !await systemd?.isActive(GUESTS_SERVICE)) {
     problems.push({
       what: "libvirt-guests shuts down or saves the guests when this host shuts down. High availability " +
         "treats that as a deliberate stop, and leaves them off",
-      // Stopping the service would shut the guests down now.
-      todo: "systemctl disable libvirt-guests (without --now), and virtx host drain before each shutdown",
+      todo: START_GUESTS_SERVICE,
     });
   }
   for (const { uuid, name } of vms) {

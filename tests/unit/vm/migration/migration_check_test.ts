@@ -100,6 +100,7 @@ class Target implements AsyncDisposable {
         hasBridge: (name) => name === "br0",
         withPresentVms: (host) => host,
         memory: this.ledger,
+        isShuttingDown: false,
       },
       equipment: { lacks: () => Promise.resolve([]) },
       hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: this.shared.tree }),

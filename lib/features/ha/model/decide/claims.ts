@@ -45,7 +45,9 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
     record = { ...record, avoid: [], rounds: record.rounds + 1 };
     ranked = [...fitting];
   }
-  if (proof !== undefined && ranked.includes(home)) {
+  // A host that has released the VM to shut down also gets it back, if it is in time.
+  const isBack = proof === undefined && hosts.proofAgainst(vm.record) === "rejoined";
+  if ((proof !== undefined || isBack) && ranked.includes(home)) {
     ranked = [
       home,
       ...ranked.filter((host) => host !== home),
@@ -56,10 +58,11 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
 
   const orphanedAt = since(turn, vm, "orphan");
   const expected = `host ${hosts.name(best)} claims it`;
+  const homeWait = isBack
+    ? { proof: "rejoined", why, from: since(turn, vm, "home") } as const
+    : { proof, why, from: orphanedAt + waitMs };
   const wait = waitForThaw(turn) ?? waitUntil(turn, orphanedAt + waitMs, `${why}; it backs off`, expected) ??
-    (proof && home !== me.host
-      ? waitForHome(turn, vm, { proof, why, from: orphanedAt + waitMs })
-      : undefined);
+    (home !== me.host ? waitForHome(turn, vm, homeWait) : undefined);
   if (wait !== undefined) return wait;
 
   const position = ranked.indexOf(me.host);
@@ -77,18 +80,18 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
 function waitForHome(
   turn: Turn,
   vm: VmView,
-  { proof, why, from }: Required<Pick<Orphan, "proof">> & { readonly why: string; readonly from: number },
+  { proof, why, from }: { readonly proof: Orphan["proof"]; readonly why: string; readonly from: number },
 ): Decision | undefined {
   const { hosts, observation: { settings, member } } = turn;
   const home = vm.record.host;
   const what = "other hosts may claim it";
   if (hosts.isInMaintenance(home)) return undefined;
-  if (hosts.proofOf(home) === undefined || vm.migratingTo !== undefined) {
+  if (proof && (hosts.proofOf(home) === undefined || vm.migratingTo !== undefined)) {
     const first = vm.migratingTo ?? home;
     return waitUntil(turn, from + settings.homeMs, `${why}; host ${hosts.name(first)} comes first`, what);
   }
-  // After a power cut of the site, the first host that is back must not take everything.
-  const isOnItsWay = (proof === "lease" || proof === "rejoined") && !hosts.wasSeen(home);
+  // After a power cut or a shutdown of the site, the first host that is back must not take everything.
+  const isOnItsWay = proof !== "fence" && proof !== "administrator" && !hosts.wasSeen(home);
   if (!isOnItsWay || member?.joinedAt === undefined) return undefined;
   return waitUntil(turn, member.joinedAt + settings.coldStartMs, `${why}; it may still be booting`, what);
 }

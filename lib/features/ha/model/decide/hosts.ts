@@ -83,6 +83,10 @@ export class Hosts {
     return this.#byUuid.get(host)?.isInMaintenance ?? false;
   }
 
+  isShuttingDown(host: string): boolean {
+    return this.#byUuid.get(host)?.isShuttingDown ?? false;
+  }
+
   /** Whether a host has been live at any time since this one joined the lockspace. */
   wasSeen(host: string): boolean {
     return this.#seen.has(host);
@@ -102,6 +106,7 @@ export class Hosts {
 
   #refusal({ uuid, serf, unable, isInMaintenance }: HostView): string | undefined {
     if (isInMaintenance) return "it is in maintenance";
+    if (this.isShuttingDown(uuid)) return "it is shutting down";
     if (!this.isLive(uuid)) return "it is not renewing its lease";
     return serf === "alive" ? unable : "it does not answer";
   }

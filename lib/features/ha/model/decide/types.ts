@@ -58,6 +58,8 @@ export interface HostView {
    */
   readonly isSilent?: boolean | undefined;
   readonly isInMaintenance: boolean;
+  /** Only the host itself knows that. */
+  readonly isShuttingDown?: boolean | undefined;
   readonly testimony?: Testimony | undefined;
 }
 

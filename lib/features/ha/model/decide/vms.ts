@@ -13,6 +13,8 @@ const ATTEMPTS = 3;
  * libvirt reports as a shutdown, and leaves the lockspace right after that.
  */
 const SHUTDOWN_MS = 3_000;
+/** The time in which a host that shuts down copies what a guest has last written to its TPM. */
+const HAND_OVER_MS = 2_000;
 
 const STOPPED: Decision = { state: "stopped", why: "it should be off" };
 const MIGRATING: Decision = { state: "running", why: "it is migrating" };
@@ -114,6 +116,11 @@ function withGuest(turn: Turn, vm: VmView): Decision {
 function withoutGuest(turn: Turn, vm: VmView): Decision | Due {
   const { me, hosts, observation } = turn;
   const { record, guest } = vm;
+  if (hosts.isShuttingDown(me.host) && guest !== "migrated") {
+    const why = `host ${hosts.name(me.host)} is shutting down`;
+    return waitUntil(turn, since(turn, vm, guest) + HAND_OVER_MS, why, "another host starts it") ??
+      rewrite(vm, "released", { ...record, phase: "released" }, { state: "waiting", why });
+  }
   if (record.phase === "claimed" || record.phase === "starting") {
     if (hosts.isInMaintenance(me.host)) {
       const why = `host ${hosts.name(me.host)} is in maintenance`;

@@ -12,6 +12,7 @@ const MIGRATION_S = 10;
 /** The events after which a host may rightly lose its guests. */
 const HARMFUL: ReadonlySet<EventKind> = new Set([
   "power-cut",
+  "shutting-down",
   "shutdown",
   "storage-cut",
   "storage-slow",
@@ -72,7 +73,7 @@ export class Events {
     }
     if (event.kind === "ha-freeze") world.tell("event", "cluster", "(ha-freeze ends)");
     for (const host of hosts) {
-      if (host.upAtS === Infinity) world.reset(host);
+      if (host.upAtS === Infinity || event.kind === "shutting-down") world.reset(host);
       world.refresh(host);
       if (event.kind === "host-suspended") this.#warnOfTwoCopies(host);
     }
@@ -95,11 +96,19 @@ export class Events {
     if (kind === "shutdown" && world.canLease(host)) host.sanlock.sector.isLeft = true;
     if (!INSTANT_EVENTS.has(kind)) host.events.push(event);
     if (kind === "power-cut" || kind === "shutdown") world.reset(host);
+    else if (kind === "shutting-down") this.#shutGuestsDown(host);
     else if (kind === "clock-jump") host.jumpS += byS;
     else if (kind === "sanlock-killed") host.isSanlockDead = host.sanlock.place !== "outside";
     else if (kind === "confirm-dead") this.#confirmDead(host);
     else if (kind === "evict") this.#evict(host);
     world.refresh(host);
+  }
+
+  #shutGuestsDown(host: SimHost): void {
+    for (const vm of this.#world.vms) {
+      const isRunning = host.runs && EXECUTING.includes(vm.guests.get(host) ?? "off");
+      if (isRunning) this.#world.setGuest(host, vm, "shutdown");
+    }
   }
 
   #confirmDead(host: SimHost): void {

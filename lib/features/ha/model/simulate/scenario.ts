@@ -25,6 +25,7 @@ export const HOST_EVENTS = {
   "clock-slow": "has a clock that is 1 % slow",
   "starts-fail": "fails to start any guest",
   "maintenance": "is in maintenance",
+  "shutting-down": "shuts its guests down, and reboots at the end",
   "shutdown": "is shut down cleanly",
   "sanlock-killed": "has its sanlock killed",
   "clock-jump": "has the clock of its virtxd jump",

@@ -178,6 +178,7 @@ export class Virtxd {
           ? undefined
           : "its virtxd or libvirt is down",
         isInMaintenance: host.has("maintenance"),
+        isShuttingDown: host === me && host.has("shutting-down"),
         testimony: host.testimony,
       };
     });

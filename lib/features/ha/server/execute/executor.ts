@@ -102,7 +102,8 @@ export class Executor {
       // VM.
       if (mayBeTakingOver(before, sight)) return false;
     }
-    const isRestart = change === "crashed" || (change === "claimed" && proof !== undefined);
+    const isRestart = change === "crashed" || (change === "claimed" && proof !== undefined) ||
+      (change === "released" && this.#o.monitor.isShuttingDown);
     const restarted = isRestart ? { at: clock(), why } : before.restarted;
     if (!await records.replace(vm, seen, { ...record, restarted })) return true;
     if (change === "started" || change === "adopted") this.#failures.delete(vm);

@@ -310,6 +310,7 @@ export class Observer {
       isSilent: this.#overdueMs(uuid) > 0,
       unable: tooOld(this.#o, uuid) ?? entry?.conditions?.[0]?.reason,
       isInMaintenance: this.#settings.get(uuid)?.maintenance !== undefined,
+      isShuttingDown: uuid === self && this.#o.monitor.isShuttingDown,
       testimony: this.#testimonies.get(uuid),
     };
   }

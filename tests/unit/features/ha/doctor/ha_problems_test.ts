@@ -18,10 +18,18 @@ Deno.test("doctor names autostart and libvirt-guests only if they work against h
     );
   }
   await hypervisor.setAutostart(numberedUuid(1), true);
-  const systemd = { isEnabled: (service: string) => Promise.resolve(service === "libvirt-guests") };
+  const systemd = {
+    isEnabled: (service: string) => Promise.resolve(service === "libvirt-guests"),
+    isActive: () => Promise.resolve(false),
+  };
   assert.deepEqual(await haProblems({ vms: [] }, hypervisor, systemd), []);
-  assert.deepEqual((await haProblems({ vms }, hypervisor, systemd)).map(({ todo }) => todo?.split(" (")[0]), [
-    "systemctl disable libvirt-guests",
+  assert.deepEqual((await haProblems({ vms }, hypervisor, systemd)).map(({ todo }) => todo?.split(";")[0]), [
+    "systemctl start virtxd-guests",
     `virsh autostart --disable ${numberedUuid(1)}`,
   ]);
+  const withOurUnit = {
+    ...systemd,
+    isActive: (service: string) => Promise.resolve(service === "virtxd-guests"),
+  };
+  assert.deepEqual(await haProblems({ vms: vms.slice(1) }, hypervisor, withOurUnit), []);
 });
