@@ -427,10 +427,20 @@ export const PROBLEM_CODES = {
     "Backups in the vault look like an attack",
     msg`Check the source. If all is well, run [virtx vault accept]`,
   ],
+  vault_drill_failed: [
+    "warning",
+    "Backup in the vault did not boot",
+    msg`For the reason, go to the vault and see [remote virtx backup list]`,
+  ],
   vault_pull_failed: [
     "warning",
     "Vault cannot pull backups",
     msg`Fix the cause, then run [virtx vault pull]`,
+  ],
+  vault_silent: [
+    "warning",
+    "Vault has stopped pulling",
+    msg`Check the vault. If it is no longer used, delete it here; see [virtx vault list]`,
   ],
   vault_source_silent: [
     "critical",
@@ -441,6 +451,11 @@ export const PROBLEM_CODES = {
     "warning",
     "Visitors have left credentials",
     msg`Remove those that you do not know with [virtx token revoke] or [virtx user delete], and replace the others`,
+  ],
+  vault_vm_silent: [
+    "warning",
+    "Backups of a VM no longer arrive in the vault",
+    msg`Check its backup job at the source. If it needs no more backups, run [virtx vault accept]`,
   ],
   vm_at_both_sites: [
     "critical",

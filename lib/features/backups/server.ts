@@ -23,7 +23,7 @@ import { addBackupJobOperations } from "./routes/jobs.ts";
 import { addRestoreOperations } from "./routes/restores.ts";
 import { addBackupTargetOperations, LOCKS_CAPABILITY } from "./routes/targets.ts";
 import { addVaultProtocolOperations } from "./routes/vault_protocol.ts";
-import { addVaultOperations, VAULTS_CAPABILITY } from "./routes/vaults.ts";
+import { addVaultOperations, VAULT_SELECTION_CAPABILITY, VAULTS_CAPABILITY } from "./routes/vaults.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
@@ -46,6 +46,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
     LOCKS_CAPABILITY,
     PROTECTION_CAPABILITY,
     VAULTS_CAPABILITY,
+    VAULT_SELECTION_CAPABILITY,
   ],
   objectKinds: [
     { id: "BackupJobObject", kind: BACKUP_JOBS },
@@ -192,6 +193,9 @@ function registerJobs(
     if (vaults.hasSources && await storage.refusal({ atGlance: true }) === undefined) {
       await vaults.pull(track);
     }
+  });
+  every(60_000, "read the receipts of vaults", async () => {
+    if (await storage.refusal({ atGlance: true }) === undefined) await vaults.reportReceipts();
   });
   every(60_000, "verify backups", () => service.verifyBackups(track, (field) => vaults.rules(field)));
   every(60_000, "check older backups", () => service.reviewOlderBackups());

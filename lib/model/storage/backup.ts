@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupDisk, BackupTest } from "../api.gen.ts";
-import { type FieldIssue, VirtxError } from "../error.ts";
+import type { FieldIssue } from "../error.ts";
 import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../paths.ts";
-import { type Keep, retained } from "./retention.ts";
 import { pathProblem } from "../rules.ts";
 import type { Consistency } from "./snapshot.ts";
 import { isUuid } from "../uuid.ts";
-import { allDisks, type CustomField, type Disk, isWritten, type Vmdef } from "../vm.ts";
-import { type MessageLike, msg, safe } from "../message.ts";
+import { type CustomField, type Disk, isWritten, type Vmdef } from "../vm.ts";
+import { type MessageLike, msg } from "../message.ts";
 
 /** The most backups that a restore has to read: a full one, and the incremental ones after it. */
 export const BACKUP_CHAIN_MAX = 30;
@@ -64,19 +63,6 @@ export interface Backup {
   readonly description?: string | undefined;
   /** Set in a vault: the source's name, and when it arrived by the vault's clock. */
   readonly pulled?: { readonly source: string; readonly arrived: number } | undefined;
-}
-
-/** What ransomware, or a thief of the source's credentials, would do to the data of a VM. */
-export const ANOMALIES = ["erased", "overwritten"] as const;
-
-export interface Anomaly {
-  readonly kind: (typeof ANOMALIES)[number];
-  /** The name of the first backup that shows it. */
-  readonly first: string;
-}
-
-export function anomalyText({ kind, first }: Anomaly): string {
-  return `most of the VM's data was ${kind === "erased" ? "erased or replaced" : kind} in backup ${first}`;
 }
 
 /** What users can change in a backup. An empty description removes it. */
@@ -141,81 +127,13 @@ export function isSkipped(disk: Disk): boolean {
   return disk.skip_backup === true && isWritten(disk);
 }
 
-interface BackupContent {
-  readonly vmdef: Vmdef;
-  readonly disks: readonly Pick<BackupDisk, "path">[];
-}
-
-/** The paths of the disks that a backup should have, but has left out. If there are any, it is partial. */
-export function omittedDisks(backup: BackupContent): readonly string[] {
-  return absentDisks(backup).filter((disk) => !isSkipped(disk)).map(({ path }) => path);
-}
-
-/** The paths of the disks that a backup lacks because of their `skip_backup`. */
-export function skippedDisks(backup: BackupContent): readonly string[] {
-  return absentDisks(backup).filter(isSkipped).map(({ path }) => path);
-}
-
-function absentDisks({ vmdef, disks }: BackupContent): readonly Disk[] {
-  return allDisks(vmdef).filter((disk) => isWritten(disk) && disks.every(({ path }) => path !== disk.path));
-}
-
 /** The space that backups take in their pools. */
 export function usedMiB(backups: readonly Pick<Backup, "disks">[]): number {
   return backups.flatMap(({ disks }) => disks).reduce((sum, { physical }) => sum + physical, 0);
 }
 
-/** The latest backup that has all disks and no known damage. */
-export function latestComplete(backups: readonly Backup[]): Backup | undefined {
-  return backups.findLast(isComplete);
-}
-
-/** Whether a backup has all disks and no known damage. Only if not do messages name other backups. */
-export function isComplete(backup: Backup): boolean {
-  return backup.flaw === "" && omittedDisks(backup).length === 0;
-}
-
-export const BACKUP_STATES = ["complete", "partial", "suspect"] as const;
-export type BackupState = typeof BACKUP_STATES[number];
-
-/**
- * Whether an undamaged backup can stand for its VM. A partial one lacks disks, and a suspect one may lack
- * writes.
- */
-export function backupState(backup: Backup): BackupState {
-  if (backup.doubt) return "suspect";
-  return omittedDisks(backup).length > 0 ? "partial" : "complete";
-}
-
-/** What a partial backup lacks, and which one has it all. Undefined for a complete one. */
-export function partialText(backup: Backup, backups: readonly Backup[]): string | undefined {
-  const lacking = omittedDisks(backup);
-  const files = backup.omitted_files?.length ? [omittedFilesText(backup.omitted_files)] : [];
-  // Earlier backups lack these files too, even if they do not say so.
-  if (lacking.length === 0) return files.length === 0 ? undefined : `partial: it lacks ${files[0]}`;
-  const complete = latestComplete(backups);
-  const other = complete ? `the latest complete backup is ${complete.name}` : "there is no complete backup";
-  return `partial: it lacks ${[...lacking, ...files].join(" and ")}; ${other}`;
-}
-
-/** The paths of the disks and other files that a backup lacks. */
-export function omittedPaths(backup: Backup): readonly string[] {
-  return [...omittedDisks(backup), ...backup.omitted_files?.map(({ path }) => path) ?? []];
-}
-
 export function omittedFilesText(files: readonly OmittedFile[]): string {
   return files.map(({ element, path }) => `the file ${path} of <${element}>`).join(" and ");
-}
-
-/** @param backups all of its VM @throws VirtxError conflict: it is damaged */
-export function requireIntact(backup: Backup, backups: readonly Backup[], vmName: string): void {
-  if (backup.flaw === "") return;
-  const other = backups.findLast(({ flaw }) => flaw === "");
-  const hint = other ? `; the latest without known damage is ${other.name}` : "";
-  throw new VirtxError(
-    "conflict",
-    safe(`Cannot use backup ${backup.name} of VM "${vmName}": ${backup.flaw}${hint}`),
-  );
 }
 
 /** The custom fields by which a VM is backed up regularly. */
@@ -307,56 +225,6 @@ export function backupRuleProblem({ name, value }: CustomField): MessageLike | u
   if (name === BACKUP_PLAIN_FIELD && value !== "yes" && value !== "no") return "must be yes or no";
   const isPool = value === SHARED_ROOT || (isBelow(value, IMAGES_ROOT) && pathProblem(value) === undefined);
   return name !== BACKUP_FIELDS.pool || isPool ? undefined : "must be the path of a file pool";
-}
-
-type Retainable = Pick<Backup, "name" | "scheduled" | "disks" | "flaw" | "taken" | "job" | "protected">;
-
-interface RetentionRule {
-  readonly keep: Keep;
-  readonly job?: string | undefined;
-  readonly timezone?: string | undefined;
-}
-
-/**
- * The backups of a job, or of the VM's own schedule, that are neither retained nor needed by a backup that
- * stays. Each comes before those that it needs.
- * @param backups those of one VM in one pool, the oldest first
- */
-export function expiredBackups<B extends Retainable>(
-  backups: readonly B[],
-  rule: RetentionRule,
-  spared: readonly string[] = [],
-): readonly B[] {
-  const kept = keptBackups(backups, rule, spared);
-  for (const { disks } of kept) {
-    for (const parent of backups) if (disks.some((disk) => disk.parent === parent.name)) kept.add(parent);
-  }
-  return backups.filter((backup) => !kept.has(backup)).toReversed();
-}
-
-/** The same with those that others build on, which have to be folded. */
-export function unretainedBackups<B extends Retainable>(
-  backups: readonly B[],
-  rule: RetentionRule,
-  spared: readonly string[] = [],
-): readonly B[] {
-  const kept = keptBackups(backups, rule, spared);
-  return backups.filter((backup) => !kept.has(backup)).toReversed();
-}
-
-function keptBackups<B extends Retainable>(
-  backups: readonly B[],
-  rule: RetentionRule,
-  spared: readonly string[],
-): Set<B> {
-  // Without a sound backup, the damaged ones are all there is.
-  if (backups.every(({ flaw }) => flaw !== "")) return new Set(backups);
-  // A protected backup stays beside those that the rule keeps, and takes the place of none.
-  const isOwn = (one: B): boolean => one.scheduled && one.job === rule.job && !one.protected;
-  return new Set([
-    ...retained(backups.filter((one) => isOwn(one) && one.flaw === ""), rule.keep, rule.timezone),
-    ...backups.filter((one) => !isOwn(one) || spared.includes(one.name)),
-  ]);
 }
 
 /** The most VMs whose latest backups one request asks for. */

@@ -33,7 +33,10 @@ export interface Verdict {
   /** The paths of the disks that are `partial`, and of those that are `skipped`. */
   readonly omitted: readonly string[];
   readonly skipped: readonly string[];
-  /** `omitted`, and the files of the VM that virtxd does not copy. No backup has those, so they change no state. */
+  /**
+   * `omitted`, and the files of the VM that virtxd does not copy. No backup has those, so they change no
+   * state.
+   */
   readonly missing: readonly string[];
 }
 
@@ -42,7 +45,9 @@ export type Judgeable = Pick<Backup, "vmdef"> & Partial<Pick<Backup, "flaw" | "d
   readonly disks: readonly { readonly path: string; readonly id?: string | undefined }[];
 };
 
-/** Judges a backup disk by disk. A restore refuses a damaged backup whole, so damage affects all its copies. */
+/**
+ * Judges a backup disk by disk. A restore refuses a damaged backup whole, so damage affects all its copies.
+ */
 export function judgeBackup({ vmdef, disks: copies, flaw, doubt, omitted_files }: Judgeable): Verdict {
   const defined = allDisks(vmdef);
   const stateOfCopies = flaw ? "damaged" : doubt ? "suspect" : "complete";
@@ -67,6 +72,11 @@ export function judgeBackup({ vmdef, disks: copies, flaw, doubt, omitted_files }
     skipped: pathsOf("skipped"),
     missing: [...omitted, ...omitted_files?.map(({ path }) => path) ?? []],
   };
+}
+
+/** The paths of all that the VM had and the backup lacks, for whatever reason. */
+export function lackedPaths({ missing, skipped }: Verdict): readonly string[] {
+  return [...missing, ...skipped];
 }
 
 /** Whether a backup in this state can stand for its VM: it has all that the VM's settings ask for. */

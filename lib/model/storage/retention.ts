@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-export const KEEP_PERIODS = ["last", "daily", "weekly", "monthly", "yearly"] as const;
+export const CALENDAR_PERIODS = ["daily", "weekly", "monthly", "yearly"] as const;
+export const KEEP_PERIODS = ["last", ...CALENDAR_PERIODS] as const;
 type Period = typeof KEEP_PERIODS[number];
+type CalendarPeriod = typeof CALENDAR_PERIODS[number];
 
 /** For how many periods of each kind the latest backup is kept. */
 export type Keep = { readonly [P in Period]?: number | undefined };
@@ -23,19 +25,26 @@ export function retained<B extends { readonly taken: number }>(
   timeZone = "UTC",
 ): Set<B> {
   if (keepTotal(keep) === 0) return new Set(backups);
-  const periodOf = (period: Period, { taken }: B, index: number): number => {
-    if (period === "last") return index;
-    const { year, month, day, dayOfWeek } = Temporal.Instant.fromEpochMilliseconds(taken)
-      .toZonedDateTimeISO(timeZone);
-    const daily = Date.UTC(year, month - 1, day) / DAY_MS;
-    return { daily, weekly: daily - dayOfWeek, monthly: 12 * year + month, yearly: year }[period];
-  };
   return new Set(KEEP_PERIODS.flatMap((period) => {
     const count = keep[period];
     if (!count) return [];
-    const latest = new Map(backups.map((backup, index) => [periodOf(period, backup, index), backup]));
+    if (period === "last") return backups.slice(-count);
+    const latest = new Map(backups.map((backup) => [periodOf(period, backup.taken, timeZone), backup]));
     return [...latest.values()].slice(-count);
   }));
+}
+
+/** The number of the day, week, month or year of an instant. Later ones have higher numbers. */
+export function periodOf(period: CalendarPeriod, time: number, timeZone: string): number {
+  const { year, month, day, dayOfWeek } = Temporal.Instant.fromEpochMilliseconds(time)
+    .toZonedDateTimeISO(timeZone);
+  const daily = Date.UTC(year, month - 1, day) / DAY_MS;
+  return { daily, weekly: daily - dayOfWeek, monthly: 12 * year + month, yearly: year }[period];
+}
+
+/** The shortest period for which a policy keeps one backup. Within it, each backup displaces the last. */
+export function finestPeriod(keep: Keep): CalendarPeriod | undefined {
+  return CALENDAR_PERIODS.find((period) => keep[period]);
 }
 
 /** Such as "3 last, 7 daily". */

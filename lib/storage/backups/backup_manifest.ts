@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import * as z from "zod";
-import { ANOMALIES, BACKUP_NAME } from "../../model/storage/backup.ts";
+import { BACKUP_NAME } from "../../model/storage/backup.ts";
+import { ANOMALIES } from "../../model/storage/backup_anomaly.ts";
 import { CONSISTENCIES } from "../../model/storage/snapshot.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { parseIfJson } from "../../std/json.ts";
@@ -24,14 +25,26 @@ const PulledSchema = z.object({
   id: z.string(),
   name: z.string().regex(BACKUP_NAME),
   arrived: z.int(),
-  /** The time by which retention counts it. */
+  /**
+   * The time by which retention counts it: that of its arrival, or for 0.6 its own if it is older than the
+   * source's entry.
+   */
   counted: z.int(),
   /** The source's own doubt about it. */
   doubt: z.string().optional(),
   /**
-   * Set from the backup `first` on, which lost most of the VM's data, until an administrator accepts that.
+   * Set from the backup `first` on, which lost most of a disk's data, until an administrator accepts that.
    */
-  anomaly: z.object({ kind: z.enum(ANOMALIES), first: z.string() }).optional(),
+  anomaly: z.object({
+    kind: z.enum(ANOMALIES),
+    first: z.string(),
+    disk: z.string().optional(),
+    isAbsent: z.boolean().optional(),
+  }).optional(),
+  /**
+   * The guard's record of each disk of the VM; see features/backups/model/vault_guard.ts. 0.6 writes none.
+   */
+  tracks: z.array(z.object({ lineage: z.string(), budget: z.int().optional() })).readonly().optional(),
 });
 export type Pulled = z.infer<typeof PulledSchema>;
 

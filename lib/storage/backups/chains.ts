@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import {
-  anomalyText,
-  type Backup,
-  BACKUP_NOTE_MAX,
-  FOLDED_CHAIN_MAX,
-  STATE_FILES,
-} from "../../model/storage/backup.ts";
+import { type Backup, BACKUP_NOTE_MAX, FOLDED_CHAIN_MAX, STATE_FILES } from "../../model/storage/backup.ts";
 import { judgeBackup } from "../../model/storage/backup_verdict.ts";
+import { anomalyText } from "../../model/storage/backup_anomaly.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { OWN_DIRECTORY, SHARED_ROOT } from "../../model/paths.ts";
-import type { Anomaly } from "../../model/storage/backup.ts";
+import type { Anomaly } from "../../model/storage/backup_anomaly.ts";
 import type { Manifest } from "./backup_manifest.ts";
 import { nameBelowRoot } from "../location.ts";
 

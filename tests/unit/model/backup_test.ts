@@ -6,7 +6,10 @@ import { isGood, isTrusted, judgeBackup, latestThat } from "../../../lib/model/s
 import { diskAt } from "../../support/shared_storage.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
-/** @param words "b<a" builds on a. "!": it has a flaw. "*": somebody has asked for it. "+": protected. "?": suspect */
+/**
+ * @param words "b<a" builds on a. "!": it has a flaw. "*": somebody has asked for it. "+": protected. "?":
+ * suspect
+ */
 function expired(words: string, keep: number): string {
   const backups = words.split(" ").map((word) => ({
     name: word[0] ?? "",

@@ -17,7 +17,16 @@ import { requestFor } from "../../../client/routes.ts";
 import type { VaultUpdateOptions, VaultVm } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { keepText } from "../../../model/storage/retention.ts";
-import { addCommand, drillText, pullText, spaceText } from "../client/vault_texts.ts";
+import {
+  acceptable,
+  addCommand,
+  drillText,
+  notesOf,
+  pullText,
+  selectionText,
+  spaceText,
+  vaultSelector,
+} from "../client/vault_texts.ts";
 import { sharedSettings } from "./backup_flags.ts";
 
 /** `vault invite`. */
@@ -69,18 +78,34 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
       { heading: "SPACE", text: ({ source }) => source ? spaceText(source) : "", spare: 2 },
       { heading: "KEEP", text: ({ source }) => source ? keepText(source) : "", spare: 1 },
       { heading: "ADDRESS", text: ({ source }) => source?.address ?? "", wide: true },
+      {
+        heading: "SELECTS",
+        text: ({ source }) => source ? selectionText(source) : "",
+        wide: true,
+        terminalOnly: true,
+      },
       { heading: "POOL", text: ({ source }) => source?.pool ?? "", wide: true },
       { heading: "ERROR", text: ({ error }) => error, minWidth: 10, wraps: true },
     ],
-    record: (vault) => ({ ...vault, pulled: instantOrNull(vault.pulled), source: vault.source ?? null }),
+    record: (vault) => ({
+      ...vault,
+      pulled: instantOrNull(vault.pulled),
+      invited: instantOrNull(vault.invited ?? 0),
+      source: vault.source ?? null,
+    }),
   }, (await (await cluster()).call("GET /vaults")).items);
   return ExitCode.ok;
 }
 
 /** `vault vms`. */
-export async function vms({ cluster: connect, printer, err }: Context, input: Input): Promise<ExitCode> {
+export async function vms(
+  { cluster: connect, printer, err, options }: Context,
+  input: Input,
+): Promise<ExitCode> {
   const cluster = await connect();
-  const { items, more } = await cluster.call("GET /vaults/{name}/vms", { name: input.required("name") });
+  const { items, more, time, expires = Infinity } = await cluster.call("GET /vaults/{name}/vms", {
+    name: input.required("name"),
+  });
   const known = items.every(({ name }) => name !== undefined) ? [] : (await cluster.vmList()).items;
   const names = new Map(known.map(({ uuid, name }) => [uuid, name]));
   const nameOf = ({ name, vm }: VaultVm): string => name ?? names.get(vm) ?? vm;
@@ -100,8 +125,21 @@ export async function vms({ cluster: connect, printer, err }: Context, input: In
       name: nameOf(vm),
       taken: instantOrNull(vm.taken),
       tested: instantOrNull(vm.tested),
+      incomplete: vm.incomplete
+        ? {
+          ...vm.incomplete,
+          taken: instant(vm.incomplete.taken),
+          complete: instantOrNull(vm.incomplete.complete),
+        }
+        : null,
     }),
   }, items);
+  for (const vm of isForPeople(options.format) && !options.quiet ? items.filter(notesOf) : []) {
+    err.line(sanitize(`${nameOf(vm)}: ${notesOf(vm)}.`));
+  }
+  if (time > 0 && expires < Date.now()) {
+    err.line(`The vault last reported at ${instant(time)}. What it holds now is unknown.`);
+  }
   if (more) err.line("The vault has more VMs than it can report. Run this there to see all.");
   return ExitCode.ok;
 }
@@ -155,13 +193,13 @@ export async function accept(context: Context, input: Input): Promise<ExitCode> 
     }
     return vm;
   });
-  const chosen = (named.length > 0 ? named : held).filter(({ alert }) => alert);
+  const chosen = (named.length > 0 ? named : held).filter(acceptable);
   if (chosen.length > 0) {
     const question = `Accept the changes of ${
       nameList(chosen)
     }? Retention can then delete the backups from before them.`;
     if (!input.flag("yes")) {
-      for (const vm of chosen) context.err.line(sanitize(`  ${vm.name}: ${vm.alert}`));
+      for (const vm of chosen) context.err.line(sanitize(`  ${vm.name}: ${acceptable(vm)}`));
     }
     if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
     await cluster.call("POST /vaults/{name}/accept", { name, body: { vms: chosen.map(({ vm }) => vm) } });
@@ -192,6 +230,10 @@ function settingsOf(input: Input): VaultUpdateOptions {
   };
   return {
     ...sharedSettings(input),
+    selector: input.flag("selector")
+      ? vaultSelector(input.strings("selector").join(","), "--selector")
+      : undefined,
+    exclude: input.flag("exclude") ? input.strings("exclude").filter((vm) => vm !== "none") : undefined,
     quota: sizeOf(input.string("quota"), "--quota"),
     every: seconds("every"),
     expect: seconds("expect"),

@@ -7,6 +7,18 @@ const SOURCE: Argument = { name: "name", summary: "What this server calls the so
 const EITHER: Argument = { name: "name", summary: "A vault or a source, from vault list", kind: "word" };
 
 const SETTINGS: readonly Flag[] = [
+  {
+    name: "selector",
+    value: "<filters>",
+    repeat: true,
+    summary: "Only the VMs that match, such as env=prod; or all",
+  },
+  {
+    name: "exclude",
+    value: "<vm>",
+    repeat: true,
+    summary: "Leave these VMs out, by full name or UUID at the source; or none",
+  },
   ...retentionFlags("backup"),
   { name: "quota", value: "<size>", summary: "The space that its backups may take; 0: unlimited" },
   { name: "every", value: "<time>", summary: "How often to pull (default: 1h); or none" },
@@ -86,7 +98,7 @@ export const VAULT_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vault", "update"],
-    summary: "Change the retention, schedule and limits for a source",
+    summary: "Change the VMs, retention, schedule and limits for a source",
     arguments: [SOURCE],
     flags: [...SETTINGS, { name: "address", value: "<host:port>", summary: "Its new address" }],
     examples: [{ command: "virtx vault update berlin --keep-monthly 12", summary: "Other settings stay" }],
@@ -104,7 +116,7 @@ export const VAULT_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Only this VM, by its full name or UUID at the source",
       },
-      { name: "latest", summary: "Only the latest backup of each VM that is neither damaged nor suspect" },
+      { name: "latest", summary: "Only the latest good copy of each disk" },
       { name: "before", value: "<backup>", summary: "With --latest: only backups with an earlier name" },
       ...WAIT_FLAGS,
     ],
@@ -115,10 +127,12 @@ export const VAULT_COMMANDS: readonly Command[] = [
     path: ["vault", "accept"],
     safety: "confirming",
     summary: "Accept that VMs have lost their data or their backups at the source",
-    description: "Their alerts end, and retention can then delete their earlier backups.",
+    description:
+      "Their alerts end, and retention can then delete their earlier backups. The vault also stops " +
+      "waiting for VMs whose backups are overdue.",
     arguments: [SOURCE, {
       name: "vm",
-      summary: "Full names or UUIDs (default: all with an alert)",
+      summary: "Full names or UUIDs (default: all with an alert, or overdue)",
       kind: "word",
       many: true,
       optional: true,

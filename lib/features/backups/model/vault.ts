@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The rules of a vault. All that its source says may be a lie, so no rule lets that delete a backup. */
-import type { Anomaly } from "../../../model/storage/backup.ts";
+/**
+ * The rules of a vault, with vault_guard.ts and vault_retention.ts. All that its source says may be a lie, so
+ * no rule lets that delete a backup.
+ */
 import { isAhead } from "../../../model/storage/backup_order.ts";
+import { isTrusted, type JudgedDisk, type Verdict } from "../../../model/storage/backup_verdict.ts";
 
 export const INVITATION_PREFIX = "vxv_";
 
@@ -16,10 +19,8 @@ export const SOURCE_DEFAULTS = {
   compress: true,
 } as const;
 
-/** A disk with less data than this is not judged: one write may be most of it. */
-const JUDGED_MIN_BYTES = 1 << 20;
-/** The share of its data that a VM must lose from one backup to the next for an anomaly. */
-const ANOMALY_SHARE = 0.5;
+/** The longest pause between a VM's backups for which a vault takes the source's word, in seconds. */
+export const PAUSE_MAX_S = 32 * 86_400;
 
 /** A backup as the source knows it. */
 export interface SourceBackup {
@@ -47,26 +48,31 @@ export function pendingBackups(
 }
 
 /**
- * The time by which retention counts a backup. It is that of its arrival, so that no flood of backups fills
- * more than one day. Only the history from before the source was added keeps its own times.
- * @param before the same of the VM's previous backup, or 0
+ * One step of the search for the latest good copy of each disk, which goes from the newest backup back.
+ * @param lacking the disks that are still sought; undefined before any backup is chosen
+ * @returns those that remain if this backup is chosen, or undefined if it is of no use
  */
-export function countedTime(
-  { taken, arrived, added, before }: Readonly<Record<"taken" | "arrived" | "added" | "before", number>>,
+export function lackingAfter(
+  { state, disks }: Verdict,
+  lacking: readonly JudgedDisk[] | undefined,
+): readonly JudgedDisk[] | undefined {
+  const copies = disks.filter((disk) => disk.state === "complete");
+  const remaining = (lacking ?? disks).filter(({ id, path }) =>
+    !copies.some((copy) => id && copy.id ? copy.id === id : copy.path === path)
+  );
+  return isTrusted(state) && remaining.length !== lacking?.length ? remaining : undefined;
+}
+
+/**
+ * When it becomes a problem that no backup of a VM has arrived.
+ * @param since when the last one did
+ * @param due when the source has said that the next one is due, or 0
+ */
+export function overdueAt(
+  { since, due }: Readonly<Record<"since" | "due", number>>,
+  expectS: number,
 ): number {
-  return taken < added ? Math.min(arrived, Math.max(taken, before)) : arrived;
-}
-
-/** What has become of the data in a VM's previous backup, in bytes. */
-export interface DataChange {
-  readonly before: number;
-  readonly erased: number;
-  readonly overwritten: number;
-}
-
-export function anomalyIn({ before, erased, overwritten }: DataChange): Anomaly["kind"] | undefined {
-  if (before < JUDGED_MIN_BYTES || erased + overwritten <= ANOMALY_SHARE * before) return undefined;
-  return erased > overwritten ? "erased" : "overwritten";
+  return expectS === 0 ? Infinity : Math.max(since + 1_000 * expectS, due + 1_000 * expectS / 2);
 }
 
 /** Asked before a VM comes back from a vault as itself. */

@@ -112,8 +112,8 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
   add({
     id: "VaultReceipt",
     path: "/receipt",
-    summary: "Say what a vault holds, which only lists and reports show",
+    summary: "Say what a vault holds, which only lists, reports and problems show",
     request: protocol.Receipt,
     answer: protocol.Empty,
-  }, ({ invitations }, { body }, vault) => invitations.keepReceipt(vault, body));
+  }, ({ receipts }, { body }, vault) => receipts.keep(vault, body));
 }

@@ -16,6 +16,8 @@ import type { Vaults } from "../server/vault/vaults.ts";
 
 /** A host without it would fold pulled backups into ordinary ones, and restore them without asking. */
 export const VAULTS_CAPABILITY = "vaults";
+/** A host without it would pull all VMs, and drop the choice when it changes a source. */
+export const VAULT_SELECTION_CAPABILITY = "vault_selection";
 
 /** Operations on the vaults of this cluster, and on the sources of this vault. */
 export function addVaultOperations(
@@ -34,6 +36,9 @@ export function addVaultOperations(
   const changing = { ...common, path, kind: VAULTS, current };
   const pullingHost = async (input: { readonly name: string }): Promise<string | undefined> =>
     (await endpoints.onStorage(msg`read the vaults`, () => current(input)))?.source?.host;
+  const requireSelection = ({ selector, exclude }: schema.UpdateOptions): void => {
+    if (selector || exclude) requireOnAllHosts(api, VAULT_SELECTION_CAPABILITY, "choose the VMs of a vault");
+  };
 
   endpoints.add({
     ...common,
@@ -91,6 +96,7 @@ export function addVaultOperations(
     catchUp,
   }, async ({ name, body }, mode, user) => {
     requireOnAllHosts(api, VAULTS_CAPABILITY, "pull backups");
+    requireSelection(body);
     await (await load()).add(checked(name), body, user, mode);
   });
 
@@ -101,7 +107,10 @@ export function addVaultOperations(
     summary: "Change the settings for a source",
     description: "Omitted fields keep their values, also within keep.",
     body: { schema: schema.UpdateOptions, example: { keep: { monthly: 12 } } },
-  }, ({ name, body }, mode) => use((vaults) => vaults.update(name, body, mode)));
+  }, async ({ name, body }, mode) => {
+    requireSelection(body);
+    await use((vaults) => vaults.update(name, body, mode));
+  });
 
   addObjectChange(endpoints, {
     ...changing,
@@ -141,7 +150,8 @@ export function addVaultOperations(
     method: "post",
     path: `${path}/accept`,
     summary: "Accept that VMs of a source have lost their data or their backups",
-    description: "Their alerts end, and retention applies to them again.",
+    description:
+      "Their alerts end, and retention applies to them again. Overdue VMs are no longer waited for.",
     body: { schema: schema.AcceptOptions, example: { vms: ["7d0e2a54-51a1-4c5e-9a3b-0c1d2e3f4a5b"] } },
     answers: { 204: { description: "Done" } },
     at: pullingHost,

@@ -24,6 +24,8 @@ export const CATALOG_PAGE_VMS = 20;
 export const CATALOG_BACKUPS_MAX = 10_000;
 /** A receipt has to fit into one request. */
 export const RECEIPT_VMS_MAX = 8_000;
+export const RECEIPT_ITEMS_MAX_BYTES = 1_000_000;
+export const RECEIPT_PATHS_MAX = 16;
 
 const DISKS_MAX = 64;
 const Time = z.int().min(0).max(8e15);
@@ -48,7 +50,13 @@ export const Catalog = z.object({
   authorities: Authorities,
   /** By UUID. Each has its backups, the oldest first. */
   items: z.array(
-    z.object({ vm: Uuid, name: Line, backups: z.array(BackupKey).max(CATALOG_BACKUPS_MAX) }),
+    z.object({
+      vm: Uuid,
+      name: Line,
+      backups: z.array(BackupKey).max(CATALOG_BACKUPS_MAX),
+      /** The seconds until its next scheduled backup. */
+      pause: Time.optional(),
+    }),
   ).max(CATALOG_PAGE_VMS),
   /** The pools whose backups the answering host cannot see. */
   missing: z.array(Line).max(100),
@@ -103,8 +111,26 @@ export const StateRequest = z.object({ backup: BackupKey, file: Description.shap
 
 /** What the vault holds, for the source's report. Times are 0 for never. */
 export const Receipt = z.object({
-  items: z.array(z.object({ vm: Uuid, taken: Time, tested: Time, passed: z.boolean() })).max(RECEIPT_VMS_MAX),
+  items: z.array(z.object({
+    vm: Uuid,
+    taken: Time,
+    tested: Time,
+    passed: z.boolean(),
+    /** As in VaultVm. */
+    incomplete: z.object({ taken: Time, lacks: z.array(z.string()).max(RECEIPT_PATHS_MAX), complete: Time })
+      .optional(),
+  })).max(RECEIPT_VMS_MAX),
   /** Whether there are more VMs than fit. */
   more: z.boolean(),
+  /**
+   * The seconds between its pulls and between its drills; 0: none. 0.6 sends neither these nor `incomplete`.
+   */
+  every: z.int().min(0).max(1e9).optional(),
+  test: Time.optional(),
+  /**
+   * Set if the vault has deleted the source. It then lists nothing and sets `more`, which 0.6 takes as
+   * unknown.
+   */
+  ended: z.boolean().optional(),
 }).openapi("VaultReceipt");
 export type Receipt = z.DataOf<typeof Receipt>;

@@ -21,9 +21,9 @@ import {
   backupRuleOf,
   describeDamage,
   isSkipped,
-  omittedDisks,
   omittedFilesText,
 } from "../../../model/storage/backup.ts";
+import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { withoutIds } from "../../../model/definition/identity.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
@@ -178,7 +178,8 @@ export class Backups implements BackupUseCases {
       for (const vm of vms) {
         const manifest = await this.latestManifest(vm, answering);
         const vmdef = storedVmdef(manifest?.vmdef);
-        const lacksDisks = manifest && vmdef && omittedDisks({ vmdef, disks: manifest.disks }).length > 0;
+        const lacksDisks = manifest && vmdef &&
+          judgeBackup({ vmdef, disks: manifest.disks }).omitted.length > 0;
         const isPartial = lacksDisks || manifest?.omittedFiles !== undefined;
         items.push({ vm, taken: manifest?.taken ?? 0, ...isPartial && { partial: true } });
       }

@@ -17,7 +17,7 @@ import {
   type RestoreSource,
 } from "../model/restore/plan.ts";
 import { originalWarning } from "../model/vault.ts";
-import { isComplete, requireIntact } from "../../../model/storage/backup.ts";
+import { isGood, judgeBackup, requireIntact } from "../../../model/storage/backup_verdict.ts";
 import {
   allDisks,
   type DefinitionPermissions,
@@ -100,7 +100,9 @@ export class Restores {
     const named = items.length > 0 || missing.length === 0 ? items : await all.list(vm);
     const backup = named.findLast((one) => one.name === name);
     if (backup === undefined) throw new VirtxError("no_such_backup", msg`VM ${vm} has no backup ${name}`);
-    const backups = isComplete(backup) ? named : (await all.page({ vm, isPartial: true })).items;
+    const backups = isGood(judgeBackup(backup).state)
+      ? named
+      : (await all.page({ vm, isPartial: true })).items;
     requireIntact(backup, backups, backup.vmdef.name);
     const { owners } = this.#o;
     const { vmdef } = backup;

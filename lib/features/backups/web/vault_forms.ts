@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { selectorText } from "../../../cli/changes/stored_selector.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import type { VaultUpdateOptions } from "../../../model/api.gen.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
@@ -11,8 +12,9 @@ import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import type { FieldSpec } from "../../../page/parts/form_field.tsx";
 import type { Offer } from "../../../page/parts/list.tsx";
+import { linesOf } from "../../../page/parts/tags.tsx";
 import { DurationField, SizeField } from "../../../page/widgets/units.tsx";
-import { addCommand } from "../client/vault_texts.ts";
+import { addCommand, vaultSelector } from "../client/vault_texts.ts";
 import { INVITATION_PREFIX, SOURCE_DEFAULTS } from "../model/vault.ts";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 
@@ -29,9 +31,12 @@ const INTERVALS = [["every", "Pull every"], ["expect", "Alert after a silence of
   "Boot each VM every",
 ]] as const;
 
-type Texts = ReturnType<typeof retentionValues> & Record<"quota" | (typeof INTERVALS)[number][0], string> & {
-  compress: boolean;
-};
+type Texts =
+  & ReturnType<typeof retentionValues>
+  & Record<"selector" | "exclude" | "quota" | (typeof INTERVALS)[number][0], string>
+  & {
+    compress: boolean;
+  };
 
 function invite(): void {
   showForm({
@@ -92,7 +97,12 @@ async function addSource(): Promise<void> {
       return {
         call: call("POST /vaults/{name}", { name, body: { ...body, token, address, pool } }),
         words: ["vault", "add", name, "TOKEN", address, ...flags({ pool }), ...words],
-        effects: ["This server pulls all backups of that cluster from now on.", retentionEffect(values)],
+        effects: [
+          `This server pulls ${
+            body.selector || body.exclude ? "the backups of these VMs" : "all backups of that cluster"
+          } from now on.`,
+          retentionEffect(values),
+        ],
         done: `Source ${name} was added.`,
       };
     },
@@ -129,6 +139,8 @@ function textsOf(settings: VaultUpdateOptions): Texts {
   return {
     ...retentionValues(settings),
     ...texts,
+    selector: selectorText(settings.selector ?? {}).replace(/^all$/, ""),
+    exclude: (settings.exclude ?? []).join("\n"),
     quota: sizeFlag(quota || undefined),
     compress: !!settings.compress,
   };
@@ -142,6 +154,15 @@ function intervalText(seconds: number = 0): string {
 
 function settingsFields(noQuota: string): readonly FieldSpec<Texts>[] {
   return [
+    { key: "selector", label: "VMs", placeholder: "All", isHalf: true, hint: "Such as env=prod or name=web" },
+    {
+      key: "exclude",
+      label: "Excluded VMs",
+      placeholder: "None",
+      isHalf: true,
+      rows: 2,
+      hint: "One name or UUID on each line",
+    },
     ...retentionFields().map((field) => ({ ...field, isAdvanced: !field.isSmall })),
     { key: "quota", label: "Quota", placeholder: noQuota, isHalf: true, widget: SizeField },
     ...INTERVALS.map(([key, label]) => ({
@@ -166,9 +187,15 @@ function settingsChange(
     parsed(edits, key, (text) => text === "" ? 0 : Math.ceil(parseDuration(text, "") / 1_000))
   );
   const intervals = Object.fromEntries(INTERVALS.map(([key]) => [key, orNone(edits[key])]));
+  const selector = parsed(edits, "selector", (text) => vaultSelector(text || "all", "The selector"));
+  const exclude = parsed(edits, "exclude", linesOf);
   return {
-    body: { ...shared.body, quota, every, expect, test, compress },
+    body: { ...shared.body, selector, exclude, quota, every, expect, test, compress },
     words: [
+      ...flags({
+        selector: selector && selectorText(selector),
+        exclude: exclude?.length === 0 ? "none" : exclude,
+      }),
       ...shared.words,
       ...flags({ quota: sizeFlag(quota), ...intervals, compress, "no-compress": compress === false }),
     ],

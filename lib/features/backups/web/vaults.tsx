@@ -12,7 +12,7 @@ import { advised } from "../../../page/parts/advice.tsx";
 import { Ago } from "../../../page/parts/basics.tsx";
 import { List } from "../../../page/parts/list.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
-import { drillText, spaceText } from "../client/vault_texts.ts";
+import { acceptable, drillText, notesOf, selectionText, spaceText } from "../client/vault_texts.ts";
 import { ADD_SOURCE, editSource, INVITE_VAULT } from "./vault_forms.ts";
 
 const TONES = {
@@ -44,11 +44,16 @@ export function Vaults(): JSX.Element {
             pulled ? <Ago time={pulled} /> : "Never"],
           ["Holds", ({ vms, source }) => twoLines(counted(vms, "VM"), source && spaceText(source))],
           !!value?.items.some(({ source }) => source) && ["Keeps", ({ source }) =>
-            source && capitalised(keepText(source))],
+            source && twoLines(capitalised(keepText(source)), `VMs: ${selectionText(source)}`)],
         ]}
         actions={[INVITE_VAULT, ADD_SOURCE]}
         rowActions={({ name, source }) => [
-          { label: "Show VMs", may: "admin", run: () => setParameter("vault", name) },
+          {
+            label: "Show VMs",
+            may: "admin",
+            run: () =>
+              setParameter("vault", name),
+          },
           confirmed("Pull", `from ${name}`, {
             may: !!source && "admin",
             call: call("POST /vaults/{name}/pull", { name }),
@@ -96,10 +101,13 @@ function HeldVms({ name, source }: Vault): JSX.Element {
           "VM",
           (held) => source ? <a href={`/ui/backups/list?vm=${held.vm}`}>{nameOf(held)}</a> : nameOf(held),
         ],
-        ["Latest good backup", ({ taken, alert }) =>
+        ["Latest good backup", (held) =>
           twoLines(
-            taken ? dateText(taken) : "None",
-            alert && <span class="problem">{capitalised(alert)}</span>,
+            held.taken ? dateText(held.taken) : "None",
+            <>
+              {acceptable(held) && <span class="problem">{capitalised(acceptable(held))}.</span>}
+              {capitalised(notesOf(held.overdue ? { ...held, note: "" } : held))}
+            </>,
           )],
         !!source &&
         ["Kept", ({ backups = 0, size = 0 }) => twoLines(counted(backups, "backup"), amount(size))],
@@ -107,19 +115,26 @@ function HeldVms({ name, source }: Vault): JSX.Element {
       ]}
       rowActions={(held) => [
         confirmed("Accept", `the change of ${nameOf(held)}`, {
-          may: !!held.alert && "admin",
+          may: !!acceptable(held) && "admin",
           confirmWith: nameOf(held),
           call: call("POST /vaults/{name}/accept", { name, body: { vms: [held.vm] } }),
           words: ["vault", "accept", name, held.vm],
           effects: [
-            `${capitalised(held.alert ?? "")}.`,
-            "Retention can then delete the backups from before that.",
+            `${capitalised(acceptable(held))}.`,
+            held.alert
+              ? "Retention can then delete the backups from before that."
+              : "The vault stops waiting for the next one.",
           ],
           done: `The alert of ${nameOf(held)} has ended.`,
         }),
       ]}
     >
-      {!source && !!value?.time && <p class="hint">As the vault reported on {dateText(value.time)}.</p>}
+      {!source && !!value?.time && (
+        <p class="hint">
+          As the vault reported on {dateText(value.time)}.{(value.expires ?? Infinity) < cluster.now &&
+            " What it holds now is unknown."}
+        </p>
+      )}
     </List>
   );
 }

@@ -10,15 +10,9 @@ import { UserFiles } from "../../../posix/user_files.ts";
 import { byName } from "../../../std/by_name.ts";
 import { type Ask, gatherFacts } from "../client/facts.ts";
 import { reportPage } from "../model/page.ts";
-import {
-  buildReport,
-  type Copy,
-  type Drill,
-  type Finding,
-  type Login,
-  type Report,
-  type VmReport,
-} from "../model/report.ts";
+import type { Login } from "../model/logins.ts";
+import type { Drill } from "../model/places.ts";
+import { buildReport, type CopyFinding, type Finding, type Report, type VmReport } from "../model/report.ts";
 import { copyText, drillText, loginText, summaryText } from "../model/texts.ts";
 
 /** A host without restic's cache downloads the record of every snapshot. */
@@ -84,12 +78,20 @@ async function textOf(report: Report, printer: Printer): Promise<string> {
 }
 
 function recordOf({ time, hosts, vms, logins, notes }: Report): Readonly<Record<string, unknown>> {
-  const ofCopy = ({ status, latest, unknown }: Finding<Copy>) => ({
+  const ofCopy = ({ status, latest, unknown, incomplete }: CopyFinding) => ({
     status,
     kind: latest?.kind ?? null,
     place: latest?.place ?? null,
     taken: latest ? instant(latest.taken) : null,
     unknown,
+    incomplete: incomplete
+      ? {
+        kind: incomplete.kind,
+        place: incomplete.place,
+        taken: instant(incomplete.taken),
+        lacks: incomplete.lacks,
+      }
+      : null,
   });
   const ofDrill = ({ status, latest, unknown }: Finding<Drill>) => ({
     status,

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AnswerOf, InputOf, Route } from "../../../client/routes.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
-import { isComplete } from "../../../model/storage/backup.ts";
+import { isTrusted, judgeBackup, lackedPaths } from "../../../model/storage/backup_verdict.ts";
 import type { Facts, Known, LocalBackup } from "../model/facts.ts";
 
 const PAGE_SIZE = 250;
-/** The answers of a host that lacks the feature, or of one on which it is not set up. */
-const ABSENT_CODES: readonly unknown[] = ["no_such_path", "not_found"];
 
 export type Ask = <R extends Route>(route: R, input: InputOf<R>) => Promise<AnswerOf<R>>;
 
@@ -15,7 +13,7 @@ export async function gatherFacts(
   ask: Ask,
   known: Pick<Facts, "now" | "hosts" | "vms" | "incomplete">,
 ): Promise<Facts> {
-  const [backups, targets, vaults, replicas, remotes, tokens, policy, sso] = await Promise.all([
+  const [backups, targets, vaults, replicas, remotes, tokenList, users, policy, sso] = await Promise.all([
     attempt(() => localBackups(ask)),
     attempt(async () =>
       await Array.fromAsync((await ask("GET /backup-targets", {})).items, async (target) => ({
@@ -27,25 +25,33 @@ export async function gatherFacts(
     ),
     attempt(async () => {
       const { items } = await ask("GET /vaults", {});
-      const paired = items.filter(({ role, state }) =>
-        role === "vault" && state !== "invited" && state !== "expired"
-      );
-      return await Array.fromAsync(paired, async ({ name }) => ({
-        name,
-        held: await attempt(() => ask("GET /vaults/{name}/vms", { name })),
+      return await Array.fromAsync(items.filter(({ role }) => role === "vault"), async (vault) => ({
+        vault,
+        held: vault.state === "invited" || vault.state === "expired"
+          ? undefined
+          : await attempt(() => ask("GET /vaults/{name}/vms", { name: vault.name })),
       }));
     }),
     attempt(async () => (await ask("GET /replicas", {})).items),
     attempt(async () => (await ask("GET /remotes", {})).items),
-    attempt(async () => (await ask("GET /tokens", {})).items),
-    attempt(() => ask("GET /login/policy", {})),
-    attempt(() =>
-      ask("GET /oidc", {}).catch((error) =>
-        ABSENT_CODES.includes(error?.code) ? undefined : Promise.reject(error)
-      )
+    attempt(() => ask("GET /tokens", {}).catch(unless("unimplemented"))),
+    attempt(async () =>
+      (await ask("GET /users", {}).catch(unless("no_such_path", "unimplemented")))?.items ?? []
     ),
+    attempt(() => ask("GET /login/policy", {})),
+    attempt(() => ask("GET /oidc", {}).catch(unless("no_such_path", "not_found", "unimplemented"))),
   ]);
-  return { ...known, backups, targets, vaults, replicas, remotes, tokens, policy, sso };
+  const tokens = "value" in tokenList ? { value: tokenList.value?.items ?? [] } : tokenList;
+  const isUnsecured = "value" in tokenList && tokenList.value === undefined;
+  return { ...known, backups, targets, vaults, replicas, remotes, tokens, isUnsecured, users, policy, sso };
+}
+
+/** Ignores the answers of a host that lacks a feature, or on which it is not set up. */
+function unless(...codes: readonly string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.includes(Object(error).code)) throw error;
+    return undefined;
+  };
 }
 
 async function localBackups(
@@ -60,7 +66,8 @@ async function localBackups(
     });
     for (const backup of page.items) {
       const { vm, pool, taken, test } = backup;
-      items.push({ vm, pool, taken, test, isGood: isComplete(backup) && !backup.doubt });
+      const verdict = judgeBackup(backup);
+      items.push({ vm, pool, taken, test, isTrusted: isTrusted(verdict.state), lacks: lackedPaths(verdict) });
     }
     for (const pool of page.missing ?? []) missing.add(pool);
     cursor = page.next;

@@ -8,6 +8,8 @@ import type {
   Remote,
   Replica,
   Token,
+  UserAccount,
+  Vault,
   VaultVmList,
 } from "../../../model/api.gen.ts";
 
@@ -25,10 +27,14 @@ export interface Facts {
   readonly targets: Known<
     readonly { readonly target: BackupTarget; readonly backups: Known<readonly OffsiteBackup[]> }[]
   >;
-  readonly vaults: Known<readonly { readonly name: string; readonly held: Known<VaultVmList> }[]>;
+  /** Those that pull from this cluster. One that has not accepted its invitation holds nothing. */
+  readonly vaults: Known<readonly { readonly vault: Vault; readonly held: Known<VaultVmList> | undefined }[]>;
   readonly replicas: Known<readonly Replica[]>;
   readonly remotes: Known<readonly Remote[]>;
   readonly tokens: Known<readonly Token[]>;
+  /** Whether the hosts authenticate nobody. */
+  readonly isUnsecured: boolean;
+  readonly users: Known<readonly UserAccount[]>;
   readonly policy: Known<LoginPolicy>;
   /** Its value is undefined without SSO. */
   readonly sso: Known<Oidc | undefined>;
@@ -36,6 +42,12 @@ export interface Facts {
 
 /** What the report needs of a backup in a pool. There may be a great many. */
 export interface LocalBackup extends Pick<Backup, "vm" | "pool" | "taken" | "test"> {
-  /** Whether it has all disks, and is neither damaged nor suspect. */
-  readonly isGood: boolean;
+  /** Whether it is neither damaged nor suspect. */
+  readonly isTrusted: boolean;
+  /** The paths of the disks and files of its VM that are not in it. */
+  readonly lacks: readonly string[];
+}
+
+export function valueOf<T>(known: Known<T>): T | undefined {
+  return "value" in known ? known.value : undefined;
 }

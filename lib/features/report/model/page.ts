@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Report, utcText } from "./report.ts";
+import type { Report } from "./report.ts";
 import { copyText, drillText, IMMUTABLE_MEANING, LOGINS_MEANING, loginText, summaryText } from "./texts.ts";
+import { utcText } from "./utc_text.ts";
 
 const STYLE = `
 body { font: 10pt/1.4 system-ui, sans-serif; color: #111; background: #fff; max-width: 60em; margin: 2em auto; padding: 0 1em }

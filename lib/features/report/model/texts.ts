@@ -1,40 +1,62 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The report in words, for the terminal, the web UI and the printed page alike. */
-import type { Copy, Drill, Finding, Login, Report } from "./report.ts";
+import type { Login } from "./logins.ts";
+import type { Copy, Drill } from "./places.ts";
+import type { CopyFinding, Finding, Report } from "./report.ts";
 
 type TimeText = (time: number) => string;
 
 export const IMMUTABLE_MEANING =
   "A copy is out of reach if no credential of this cluster can delete it: one in a " +
   "vault, or under S3 Object Lock. A protected backup and a replica are not.";
-export const LOGINS_MEANING = "Accounts are not listed, since each has a second factor.";
+export const LOGINS_MEANING =
+  "Accounts that have a second factor are not listed. Nor are unused join tokens.";
 
-export function copyText(finding: Finding<Copy>, timeText: TimeText): string {
-  return findingText(finding, "none", ({ kind, place, taken }) => `${timeText(taken)}, ${kind} ${place}`);
+const LOGIN_WORDS: Readonly<Record<Login["kind"], string>> = {
+  token: "token",
+  certificate: "certificate",
+  invitation: "invitation or reset of",
+  sso: "SSO by",
+  remote: "users of remote",
+  "remote-key": "key of remote",
+  "remote-invitation": "invitation of remote",
+  "vault-key": "key of vault",
+  "vault-invitation": "invitation of vault",
+  host: "",
+};
+
+export function copyText({ status, latest, incomplete }: CopyFinding, timeText: TimeText): string {
+  const textOf = ({ kind, place, taken }: Copy): string => `${timeText(taken)}, ${kind} ${place}`;
+  const lacking = incomplete && `${textOf(incomplete)} lacks ${incomplete.lacks.join(" and ")}`;
+  if (status === "none" && lacking) return `incomplete: ${lacking}`;
+  const counted = latest === undefined
+    ? status
+    : status === "found"
+    ? textOf(latest)
+    : `unknown; perhaps ${textOf(latest)}`;
+  return lacking ? `${counted}; ${lacking}` : counted;
 }
 
-export function drillText(finding: Finding<Drill>, timeText: TimeText): string {
-  return findingText(
-    finding,
-    "never",
-    ({ passed, time }) => `${passed ? "passed" : "failed"} ${timeText(time)}`,
-  );
-}
-
-function findingText<T>({ status, latest }: Finding<T>, none: string, text: (found: T) => string): string {
-  return latest === undefined ? status === "none" ? none : status : text(latest);
+export function drillText({ status, latest }: Finding<Drill>, timeText: TimeText): string {
+  if (latest === undefined) return status === "none" ? "never" : status;
+  return `${latest.passed ? "passed" : "failed"} ${timeText(latest.time)}`;
 }
 
 export function loginText({ kind, name }: Login): string {
-  return kind === "host"
-    ? name
-    : `${kind === "sso" ? "SSO by" : kind === "remote" ? "users of remote" : kind} ${name}`;
+  return `${LOGIN_WORDS[kind]} ${name}`.trimStart();
 }
 
 export function summaryText({ vms }: Report): string {
-  const count = (status: string): number => vms.filter(({ immutable }) => immutable.status === status).length;
-  const unknown = count("unknown") > 0 ? ` For ${count("unknown")}, that is unknown.` : "";
-  return `VMs with a copy that no credential of this cluster can delete: ${
-    count("found")
-  } of ${vms.length}.${unknown}`;
+  const count = (counts: (finding: CopyFinding) => unknown): number =>
+    vms.filter(({ immutable }) => counts(immutable)).length;
+  const found = count(({ status }) => status === "found");
+  const lacking = count(({ status, incomplete }) => status === "none" && incomplete);
+  const stale = count(({ status, incomplete }) => status === "found" && incomplete);
+  const unknown = count(({ status }) => status === "unknown");
+  return [
+    `VMs with a copy that no credential of this cluster can delete: ${found} of ${vms.length}.`,
+    stale > 0 && `For ${stale} of those, the newer copies lack disks.`,
+    lacking > 0 && `For ${lacking}, such copies lack disks, and do not count.`,
+    unknown > 0 && `For ${unknown}, that is unknown.`,
+  ].filter(Boolean).join(" ");
 }

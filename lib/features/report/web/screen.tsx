@@ -6,6 +6,7 @@ import type { VmList } from "../../../model/api.gen.ts";
 import { useAnswer } from "../../../page/live/answers.ts";
 import { ask, request } from "../../../page/live/api.ts";
 import { cluster, compareNames } from "../../../page/live/store.ts";
+import { twoLines } from "../../../page/objects/common.tsx";
 import { dateText } from "../../../page/parts/dates.ts";
 import { download } from "../../../page/parts/download.ts";
 import { List } from "../../../page/parts/list.tsx";
@@ -77,8 +78,9 @@ async function readReport(signal: AbortSignal): Promise<Report> {
   return buildReport(await gatherFacts(asking, { now: cluster.now, hosts, vms, incomplete }));
 }
 
+/** A badge takes only the first word, since the rest may name disks. */
 function cellOf({ status }: Finding<unknown>, text: string): JSX.Element | string {
-  return status === "found"
-    ? capitalised(text)
-    : <Badge tone={status === "none" ? "warn" : "off"} text={text} />;
+  if (status === "found") return capitalised(text);
+  const [, word = text, rest = ""] = /^(\w+)[:;] (.*)$/s.exec(text) ?? [];
+  return twoLines(<Badge tone={status === "none" ? "warn" : "off"} text={word} />, capitalised(rest));
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { type Ask, gatherFacts } from "../../../../lib/features/report/client/facts.ts";
 import { reportPage } from "../../../../lib/features/report/model/page.ts";
 import { buildReport } from "../../../../lib/features/report/model/report.ts";
+import { copyText, loginText, summaryText } from "../../../../lib/features/report/model/texts.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 
@@ -15,7 +16,7 @@ function backup(taken: number, more = {}) {
   return { vm, pool: "/vms", taken, flaw: "", vmdef: SMALL_VMDEF, disks: [SMALL_VMDEF.osdisk], ...more };
 }
 
-function target(more: object, backups: object[] = [{ taken: 20, state: "complete" }]) {
+function target(more: object, backups: object[] = [{ taken: 20, state: "complete", lacks: [] }]) {
   return {
     "GET /backup-targets": { items: [{ name: "far", ...more }] },
     "GET /backup-targets/{name}/backups": { items: backups.map((one) => ({ vm, job: "", ...one })) },
@@ -25,7 +26,7 @@ function target(more: object, backups: object[] = [{ taken: 20, state: "complete
 function vault(held: object) {
   return {
     "GET /vaults": { items: [{ name: "cellar", role: "vault", state: "ok" }] },
-    "GET /vaults/{name}/vms": held,
+    "GET /vaults/{name}/vms": { detailed: true, ...held },
   };
 }
 
@@ -44,7 +45,9 @@ async function reportOf(answers: Readonly<Record<string, unknown>>, name = "web"
 /** As "newest, immutable". */
 async function copiesOf(answers: Readonly<Record<string, unknown>>): Promise<string> {
   const { newest, immutable } = (await reportOf(answers)).vms[0] ?? assert.fail();
-  return [newest, immutable].map(({ status, latest }) => latest ? `${latest.kind} ${latest.taken}` : status)
+  return [newest, immutable].map(({ status, latest }) =>
+    status === "found" ? `${latest?.kind} ${latest?.taken}` : status
+  )
     .join(", ");
 }
 
@@ -103,7 +106,7 @@ Deno.test("the report lists valid tokens, certificates, SSO and root as logins w
   const { logins } = await reportOf({
     "GET /tokens": {
       items: [
-        token("ci", { team: "blue" }),
+        token("ci", { team: "blue", role: "operator" }),
         token("old", { expires: 1 }),
         token("proxy", { certificate: "ab" }),
       ],
@@ -117,6 +120,7 @@ Deno.test("the report lists valid tokens, certificates, SSO and root as logins w
       "token,team blue,no,no",
       "certificate,all,yes,no",
       "sso,by group,yes,unknown",
+      "host,all,yes,unknown",
       "host,all,yes,unknown",
     ],
   );
@@ -152,7 +156,109 @@ Deno.test("an off-site backup counts only if it is known to have all disks", asy
   const locked = (...backups: object[]) => copiesOf(target({ lockdays: 30, lockeduntil: NOW + 1 }, backups));
   const deficient = [{ taken: 21, state: "partial" }, { taken: 22, state: "suspect", job: "night" }];
   assert.equal(await locked(...deficient), "none, none");
-  assert.equal(await locked({ taken: 20, state: "complete" }, ...deficient), "off-site 20, off-site 20");
-  assert.equal(await locked({ taken: 20, job: "night" }), "off-site 20, off-site 20");
+  assert.equal(
+    await locked({ taken: 20, state: "complete", lacks: [] }, ...deficient),
+    "off-site 20, off-site 20",
+  );
+  assert.equal(await locked({ taken: 20, state: "complete", job: "night" }), "unknown, unknown");
   assert.equal(await locked({ taken: 20 }), "unknown, unknown");
+});
+
+const DATA = { ...SMALL_VMDEF.osdisk, path: "/vms/ds/data.qcow2" };
+const SKIPPING = { vmdef: { ...SMALL_VMDEF, disks: [{ ...DATA, skip_backup: true }] } };
+
+/** All that a reader is told, without times. */
+async function claimsOf(answers: Readonly<Record<string, unknown>>): Promise<string> {
+  const report = await reportOf(answers);
+  const { newest, immutable, drill } = report.vms[0] ?? assert.fail();
+  return [
+    summaryText(report),
+    `newest: ${copyText(newest, String)}`,
+    `out of reach: ${copyText(immutable, String)}`,
+    `drill: ${drill.latest?.passed ?? drill.status}`,
+    ...report.logins.map((login) => `${loginText(login)}: web ${login.browser}`),
+    ...report.notes,
+  ].join("\n");
+}
+
+Deno.test("each claim of the report changes when it is made false", async () => {
+  const held = (more: object = {}, item: object = {}) =>
+    vault({ time: 50, expires: NOW, items: [{ vm, taken: 10, tested: 9, passed: true, ...item }], ...more });
+  const local = (more: object) => ({ "GET /backups": { items: [backup(30, more)] } });
+  const token = (more: object) => ({
+    "GET /tokens": { items: [{ name: "ci", role: "operator", expires: 0, by: "ada", ...more }] },
+  });
+  const user = (state: string) => ({ "GET /users": { items: [{ name: "ada", role: "admin", state }] } });
+  const vaults = (more: object) => ({
+    "GET /vaults": { items: [{ name: "cellar", role: "vault", ...more }] },
+  });
+  const locked = (one: object) => ({
+    "GET /vaults": NONE,
+    ...target({ lockdays: 30, lockeduntil: NOW + 1 }, [{ taken: 30, state: "complete", ...one }]),
+  });
+  const replica = (more: object) => ({
+    "GET /replicas": { items: [{ uuid: vm, role: "source", remote: "b", synced: 40, ...more }] },
+  });
+  const truth = {
+    ...local({}),
+    ...held(),
+    ...token({}),
+    ...user("active"),
+    "GET /login/policy": { second_factor: true },
+  };
+  const before = await claimsOf(truth);
+  assert.equal(
+    before,
+    [
+      "VMs with a copy that no credential of this cluster can delete: 1 of 1.",
+      "newest: 30, backup /vms",
+      "out of reach: 10, vault cellar",
+      "drill: true",
+      "token ci: web no",
+      "key of vault cellar: web no",
+      "root on any host: web yes",
+      'members of any host\'s group "virtx": web yes',
+      "Vault cellar is shown as it reported at 1970-01-01 00:00 UTC.",
+    ].join("\n"),
+  );
+  const incomplete = (complete: number) => ({ incomplete: { taken: 10, lacks: [DATA.path], complete } });
+  const cases: readonly (readonly [object, RegExp])[] = [
+    [local({ flaw: "gone" }), /newest: 10, vault cellar$/m],
+    [local({ doubt: "differs" }), /newest: 10, vault cellar$/m],
+    [local(SKIPPING), /newest: 10, vault cellar; 30, backup .vms lacks .*data.qcow2$/m],
+    [local({ vmdef: { ...SMALL_VMDEF, disks: [DATA] } }), /newest: 10, .* lacks .*data.qcow2$/m],
+    [local({ omitted_files: [{ element: "pstore", path: "/p" }] }), /newest: 10, .* lacks .p$/m],
+    [held({}, incomplete(0)), /0 of 1. For 1, such copies lack disks.*reach: incomplete: 10, .*data.qcow2/s],
+    [held({}, incomplete(5)), /1 of 1. For 1 of those, .*reach: 5, vault cellar; 10, .*data.qcow2/s],
+    [held({}, { taken: 0 }), /0 of 1.\n.*reach: none/s],
+    [held({ expires: NOW - 1 }), /0 of 1. For 1, that is unknown.*Unknown: vault cellar last reported/s],
+    [held({ expires: 0, items: [] }), /reach: unknown$/m],
+    [held({ more: true, items: [] }), /reach: unknown$/m],
+    [held({ detailed: false }), /reach: unknown; perhaps 10.*does not report skipped disks/s],
+    [{ ...held({ detailed: false }, { taken: 30 }), ...local(SKIPPING) }, /reach: incomplete: 30/],
+    [held({ detailed: false }, { taken: 30 }), /reach: 30, vault cellar$/m],
+    [held({}, { passed: false }), /drill: false/],
+    [locked({ lacks: [DATA.path] }), /0 of 1. For 1, such copies lack disks/],
+    [{ ...locked({}), ...local(SKIPPING) }, /reach: incomplete: 30, off-site far/],
+    [replica({ difference: "disk 0" }), /newest: 30, backup.*failed their verification/s],
+    [token({ role: "admin" }), /token ci: web yes/],
+    [token({ name: "ui-root-1", by: "local" }), /token ui-root-1: web yes/],
+    [{ "GET /login/policy": { second_factor: false } }, /token ci: web yes/],
+    [{ "GET /login/policy": DOWN }, /token ci: web unknown.*Unknown: login policy/s],
+    [user("invited"), /invitation or reset of ada: web yes/],
+    [{ "GET /users": DOWN }, /Unknown: users/],
+    [vaults({ state: "ok", invited: NOW + 1 }), /key of vault cellar.*invitation of vault cellar/s],
+    [vaults({ state: "invited" }), /token ci: web no\ninvitation of vault cellar/],
+    [{ "GET /remotes": { items: [{ name: "b", state: "online" }] } }, /key of remote b/],
+    [{ "GET /remotes": { items: [{ name: "b", state: "invited" }] } }, /invitation of remote b/],
+    [{ "GET /tokens": new VirtxError("unimplemented", "no CA") }, /anyone who reaches a host's API/],
+  ];
+  for (const [change, expected] of cases) {
+    assert.doesNotMatch(before, expected);
+    assert.match(await claimsOf({ ...truth, ...change }), expected);
+  }
+  assert.equal(
+    await claimsOf({ ...truth, ...user("expired"), ...vaults({ state: "ok", invited: 1 }) }),
+    before,
+  );
 });

@@ -1,25 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../../model/error.ts";
 import { msg, safe } from "../../../../model/message.ts";
-import { type Anomaly, FOLDED_CHAIN_MAX } from "../../../../model/storage/backup.ts";
+import { FOLDED_CHAIN_MAX } from "../../../../model/storage/backup.ts";
 import { isAhead, timeOf } from "../../../../model/storage/backup_order.ts";
+import { judgeBackup } from "../../../../model/storage/backup_verdict.ts";
 import { SAFE_CHAIN_MAX, whyNoChain } from "../../../../model/storage/chain_limit.ts";
 import type { Vmdef } from "../../../../model/vm.ts";
 import { parseIfJson } from "../../../../std/json.ts";
 import type { Manifest } from "../../../../storage/backups/backup_manifest.ts";
 import type { BackupPlace, StoredBackup } from "../../../../storage/backups/backup_store.ts";
-import { anomalyOf, diskFile, MANIFEST_MAX_BYTES, rootIn } from "../../../../storage/backups/layout.ts";
+import { MANIFEST_MAX_BYTES, rootIn } from "../../../../storage/backups/layout.ts";
+import { diskWithId } from "../../../../storage/backups/pairing.ts";
 import { toMiB } from "../../../../storage/image.ts";
 import { storedVmdef } from "../../../../storage/stored_vmdef.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
 import { AssociationsSchema } from "../../../../wire/associations.ts";
-import { anomalyIn, countedTime, type SourceBackup } from "../../model/vault.ts";
+import type { SourceBackup } from "../../model/vault.ts";
+import { type ArrivalJudgement, judgeArrival } from "../../model/vault_guard.ts";
 import { CLUSTER_BYTES, type Description } from "../../schema/vault_protocol.ts";
 import { Allowance, requireQuota } from "./allowance.ts";
-import { measureChange, pairedDisks } from "./data_change.ts";
+import { measureChange } from "./data_change.ts";
 import { copyDisk } from "./disk_copy.ts";
-import { type DraftImage, draftOf, openDraft, publishDraft } from "./drafts.ts";
-import type { HeldBackup, Holding } from "./holdings.ts";
+import { draftContent, type DraftImage, draftOf, openDraft, publishDraft } from "./drafts.ts";
+import { type HeldBackup, type Holding, PINNED } from "./holdings.ts";
 import type { VaultSite } from "./site.ts";
 import type { SourceReader } from "./source_reader.ts";
 
@@ -80,14 +83,10 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
   await copyState(site, arrival, draft, base?.stored, allowance);
   await fault?.("vault.copied");
 
-  const previous = earlier.at(-1);
-  const files = images.map((_, index) => store.file(draft, diskFile(index)));
-  const kind = base && anomalyIn(await measureChange(site, base.stored, { ...description, vmdef, files }));
-  const anomaly: Anomaly | undefined = previous && anomalyOf(previous.stored) ||
-    kind && { kind, first: place.name };
   const arrived = clock();
   const taken = Math.min(description.taken, arrived);
-  const counted = countedTime({ taken, arrived, added: source.added, before: previous?.pulled.counted ?? 0 });
+  const copied = { name: place.name, vmdef, arrived, earlier, draft, images };
+  const { anomaly, tracks, pinned } = await guard(site, arrival, copied);
   const { manifest } = await store.finish(draft, {
     id: crypto.randomUUID(),
     taken,
@@ -99,8 +98,9 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
       sourceName: source.name,
       ...backup,
       arrived,
-      counted,
+      counted: arrived,
       anomaly,
+      tracks,
       doubt: description.doubt,
     },
     ...recorded,
@@ -119,13 +119,38 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
     throw new VirtxError("conflict", msg`its ${safe(differing.file)} does not match its checksum`);
   }
   await fault?.("vault.finished");
+  for (const { stored } of pinned) await store.writeState(stored, PINNED, new Uint8Array());
   await publishDraft(store, draft, place);
   log.info("backup pulled", { source: source.name, vm, name: place.name, anomaly: anomaly?.kind });
   await fault?.("vault.arrived");
 }
 
+/** Has the guard compare the finished images with the last good copies, which need not be their base. */
+async function guard(
+  site: VaultSite,
+  { holding: { source }, description, control }: Arrival,
+  { name, vmdef, arrived, earlier, draft, images }: {
+    readonly name: string;
+    readonly vmdef: Vmdef;
+    readonly arrived: number;
+    readonly earlier: readonly HeldBackup[];
+    readonly draft: BackupPlace;
+    readonly images: readonly DraftImage[];
+  },
+): Promise<ArrivalJudgement<HeldBackup>> {
+  const { store } = site;
+  const arriving = { name, verdict: judgeBackup({ ...description, vmdef }), counted: arrived };
+  return await judgeArrival(arriving, earlier, source, async ({ backup, disk }, position) => {
+    // It is read again, because it may have been made a full backup for this arrival.
+    const stored = await store.find(draft.vm, backup.name);
+    await using _held = await store.hold(stored);
+    const later = position === undefined ? undefined : await draftContent(store, draft, images, position);
+    return await measureChange(site, await store.content(stored, disk.path), later, control.signal);
+  });
+}
+
 /** Only the form is checked here. A restore or a drill then treats the definition like that of an import. */
-function checkedDefinition(
+export function checkedDefinition(
   { vmdef: text, associations = "", disks }: Description,
 ): { readonly vmdef: Vmdef; readonly recorded: Pick<Manifest, "vmdef" | "associations"> } {
   const recorded = {
@@ -160,6 +185,22 @@ async function choosePlace(
   const isInOrder = isChosen || holding.backups.every(({ stored }) => stored.name < name);
   const isUsable = timeOf(name) > 0 && !isAhead(name, clock()) && !names.flat().includes(name);
   return isInOrder && isUsable ? { pool, vm, name } : fresh;
+}
+
+/**
+ * For each disk of a new backup, the disk of an earlier one on which it can build. A wrong guess only costs
+ * time and space, since the source confirms a pair before it sends changes.
+ */
+function pairedDisks(
+  disks: Description["disks"],
+  base: StoredBackup,
+): readonly (Manifest["disks"][number] | undefined)[] {
+  const byId = disks.map(({ id }) => id === undefined ? undefined : diskWithId(base, id));
+  return disks.map(({ path, bytes }, index) => {
+    const earlier = byId[index] ??
+      base.manifest.disks.find((one) => one.path === path && !byId.includes(one));
+    return earlier && earlier.bytes <= bytes ? earlier : undefined;
+  });
 }
 
 /** The latest of those that have the most of its disks. */
@@ -207,10 +248,7 @@ async function copyDisks(
   let offset = 0;
   control.follow(() => ({ done: toMiB(doneBytes + offset), total, rate: 0, timeleft: 0 }));
   for (const [disk, { bytes, isCompressed, base }] of images.entries()) {
-    const below = base && await store.content(base.backup, base.backup.manifest.disks[base.disk]?.path ?? "");
-    const bases = below ? [below, ...below.bases ?? []] : [];
-    const file = store.file(draft, diskFile(disk));
-    await using image = await nbd.open({ file, format: "qcow2", bases }, {
+    await using image = await nbd.open(await draftContent(store, draft, images, disk), {
       access: "write",
       compresses: isCompressed,
     });

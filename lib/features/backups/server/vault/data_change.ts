@@ -1,64 +1,80 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { omittedDisks } from "../../../../model/storage/backup.ts";
+/**
+ * Measures what a new copy of a disk does to the data of an earlier one. It reads the vault's own files, so
+ * that neither the source's word nor an interrupted transfer can hide a change.
+ */
+import { Buffer } from "node:buffer";
 import { type Range, rangesOutside, splitRange, totalBytes } from "../../../../model/storage/disk_ranges.ts";
-import type { Vmdef } from "../../../../model/vm.ts";
-import type { StoredBackup } from "../../../../storage/backups/backup_store.ts";
-import { diskWithId } from "../../../../storage/backups/pairing.ts";
+import type { Content } from "../../../../storage/content.ts";
+import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import { Qcow2Reader } from "../../../../storage/qcow2_reader.ts";
-import type { DataChange } from "../../model/vault.ts";
-import { CLUSTER_BYTES, type Description, WINDOW_BYTES } from "../../schema/vault_protocol.ts";
+import type { DataChange } from "../../model/vault_guard.ts";
+import { CLUSTER_BYTES, READ_MAX_BYTES, WINDOW_BYTES } from "../../schema/vault_protocol.ts";
 import type { VaultSite } from "./site.ts";
 
-type SavedDisk = StoredBackup["manifest"]["disks"][number];
-
-/**
- * For each disk of a new backup, the disk of an earlier one on which it can build. A wrong guess only costs
- * time and space, since the source confirms a pair before it sends changes.
- */
-export function pairedDisks(
-  disks: Description["disks"],
-  base: StoredBackup,
-): readonly (SavedDisk | undefined)[] {
-  const byId = disks.map(({ id }) => id === undefined ? undefined : diskWithId(base, id));
-  return disks.map(({ path, bytes }, index) => {
-    const earlier = byId[index] ??
-      base.manifest.disks.find((one) => one.path === path && !byId.includes(one));
-    return earlier && earlier.bytes <= bytes ? earlier : undefined;
-  });
-}
-
-/**
- * Measures what a new backup does to the data of its base. It reads the vault's own files, so that neither
- * the source's word nor an interrupted transfer can hide a change.
- * @param files the real paths of the new images
- */
+/** @param later undefined if the disk has vanished */
 export async function measureChange(
   { store, images }: Pick<VaultSite, "store" | "images">,
-  base: StoredBackup,
-  { vmdef, disks, files }: Pick<Description, "disks"> & {
-    readonly vmdef: Vmdef;
-    readonly files: readonly string[];
-  },
+  earlier: Content,
+  later: Content | undefined,
+  signal: AbortSignal,
 ): Promise<DataChange> {
-  const pairs = pairedDisks(disks, base);
-  const omitted = omittedDisks({ vmdef, disks });
+  await using before = await images.open(earlier, { access: "read" });
+  await using after = later && await images.open(later, { access: "read" });
+  // The two can only differ where a file has clusters that is in just one of their chains.
+  const ownFiles = later ? [...filesOf(earlier).symmetricDifference(filesOf(later))] : [];
+  const readers = await Array.fromAsync(ownFiles, (file) => Qcow2Reader.open(store.tree.files, file));
+  // An increment has nothing but changes, so its content need not be read.
+  const isIncrement = later?.bases?.[0]?.file === earlier.file;
   const change = { before: 0, erased: 0, overwritten: 0 };
-  for (const disk of base.manifest.disks) {
-    const file = files[pairs.indexOf(disk)];
-    // Retention counts partial backups apart, so they displace no complete one.
-    if (file === undefined && omitted.includes(disk.path)) continue;
-    const increment = file === undefined ? undefined : await Qcow2Reader.open(store.tree.files, file);
-    await using image = await images.open(await store.content(base, disk.path), { access: "read" });
-    for (const window of splitRange({ offset: 0, length: disk.bytes }, WINDOW_BYTES)) {
-      const data = await image.data(window, CLUSTER_BYTES);
-      const runs = await increment?.allocated(window.offset, window.offset + window.length) ??
-        [{ ...window, isZero: true }];
-      const bytesIn = (ranges: readonly Range[]): number =>
-        totalBytes(data) - totalBytes(rangesOutside(data, ranges));
-      change.before += totalBytes(data);
-      change.erased += bytesIn(runs.filter(({ isZero }) => isZero));
-      change.overwritten += bytesIn(runs.filter(({ isZero }) => !isZero));
+  for (const window of splitRange({ offset: 0, length: before.bytes }, WINDOW_BYTES)) {
+    signal.throwIfAborted();
+    const data = await before.data(window, CLUSTER_BYTES);
+    let untouched = after ? data : [];
+    for (const reader of readers) {
+      untouched = rangesOutside(
+        untouched,
+        await reader.allocated(window.offset, window.offset + window.length),
+      );
     }
+    const touched = rangesOutside(data, untouched);
+    const length = Math.min(window.length, (after?.bytes ?? 0) - window.offset);
+    const remaining = after && length > 0 ? await after.data({ ...window, length }, CLUSTER_BYTES) : [];
+    const erased = rangesOutside(touched, remaining);
+    const rewritten = rangesOutside(touched, erased);
+    change.before += totalBytes(data);
+    change.erased += totalBytes(erased);
+    change.overwritten += after && !isIncrement
+      ? await differingBytes(before, after, rewritten, signal)
+      : totalBytes(rewritten);
   }
   return change;
+}
+
+function filesOf(content: Content): ReadonlySet<string> {
+  return new Set([content, ...content.bases ?? []].map(({ file }) => file));
+}
+
+/** Counts whole clusters. */
+async function differingBytes(
+  before: OpenImage,
+  after: OpenImage,
+  ranges: readonly Range[],
+  signal: AbortSignal,
+): Promise<number> {
+  const old = Buffer.alloc(READ_MAX_BYTES);
+  const current = Buffer.alloc(READ_MAX_BYTES);
+  let bytes = 0;
+  for (const { offset, length } of ranges.values().flatMap((range) => splitRange(range, READ_MAX_BYTES))) {
+    signal.throwIfAborted();
+    await Promise.all([
+      before.read(old.subarray(0, length), offset),
+      after.read(current.subarray(0, length), offset),
+    ]);
+    for (const cluster of splitRange({ offset: 0, length }, CLUSTER_BYTES)) {
+      const end = cluster.offset + cluster.length;
+      if (old.compare(current, cluster.offset, end, cluster.offset, end) !== 0) bytes += cluster.length;
+    }
+  }
+  return bytes;
 }

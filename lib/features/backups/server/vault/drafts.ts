@@ -13,6 +13,7 @@ import {
   MANIFEST_MAX_BYTES,
   rootIn,
 } from "../../../../storage/backups/layout.ts";
+import type { Content } from "../../../../storage/content.ts";
 import type { Source } from "../../schema/vaults.ts";
 
 /** Says which images the draft has. It is written once they exist. */
@@ -63,6 +64,19 @@ export async function openDraft(
   }
   await store.writeState(draft, LAYOUT, new TextEncoder().encode(layout));
   return false;
+}
+
+/** The image of a disk in a draft, with its bases. */
+export async function draftContent(
+  store: BackupStore,
+  draft: BackupPlace,
+  images: readonly DraftImage[],
+  disk: number,
+): Promise<Content> {
+  const base = images[disk]?.base;
+  const below = base && await store.content(base.backup, base.backup.manifest.disks[base.disk]?.path ?? "");
+  const bases = below ? [below, ...below.bases ?? []] : [];
+  return { file: store.file(draft, diskFile(disk)), format: "qcow2", bases };
 }
 
 /** May be repeated. */

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { VirtxError } from "../../../../model/error.ts";
 import { msg, safe } from "../../../../model/message.ts";
 import { STATE_FILES } from "../../../../model/storage/backup.ts";
-import { inOrder } from "../../../../model/storage/backup_order.ts";
+import { inOrder, timeOf } from "../../../../model/storage/backup_order.ts";
 import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames.ts";
 import { endOf, isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
@@ -17,6 +17,7 @@ import {
   WINDOW_BYTES,
 } from "../../schema/vault_protocol.ts";
 import { type Cluster, clustersOf, digestOf } from "./cluster_digests.ts";
+import type { PauseOf } from "./pauses.ts";
 import type {
   Catalog,
   Extents,
@@ -26,38 +27,57 @@ import type {
   StateRequest,
 } from "./source_reader.ts";
 
+/** For how long the pages of a catalog share one listing. Each would otherwise list all VMs again. */
+const LISTING_MS = 10_000;
+
+interface Listing {
+  readonly at: number;
+  /** Sorted. */
+  readonly vms: readonly string[];
+  readonly pools: readonly string[];
+  readonly missing: readonly string[];
+  readonly pauseOf: PauseOf;
+}
+
 interface Options {
   readonly store: BackupStore;
   /** This cluster's CAs, as PEM. */
   readonly authorities: () => string;
   /** The pools whose backups this host cannot list although nothing hangs. */
   readonly outOfSight: () => Promise<readonly string[]>;
+  readonly pauses: () => PauseOf;
 }
 
 /** Reads this cluster's backups for its vaults. */
 export class BackupExports implements SourceReader {
   readonly #o: Options;
+  #listing: Listing | undefined;
 
   constructor(options: Options) {
     this.#o = options;
   }
 
   async catalog(after: string = ""): Promise<Catalog> {
-    const { store, authorities, outOfSight } = this.#o;
-    const { answering, hung } = await store.probe();
-    const remaining = [...await store.vms(answering)].filter((vm) => vm > after).sort();
+    const { store, authorities } = this.#o;
+    const known = after === "" ? undefined : this.#listing;
+    const listing = known && performance.now() - known.at < LISTING_MS ? known : await this.#list();
+    const remaining = listing.vms.filter((vm) => vm > after);
     const page = remaining.slice(0, CATALOG_PAGE_VMS);
     const items = await Array.fromAsync(page, async (vm) => {
-      const histories = await Promise.all(answering.map((pool) => store.history(vm, pool)));
+      const histories = await Promise.all(listing.pools.map((pool) => store.history(vm, pool)));
       const history = inOrder(histories.flat(), ({ follows }) => follows).filter(({ vmName }) => vmName);
       const backups = history.slice(-CATALOG_BACKUPS_MAX).map(({ name, id }) => ({ name, id }));
-      return { vm, name: oneLine(String(history.at(-1)?.vmName)), backups };
+      const latest = history.at(-1);
+      const pause = listing.pauseOf(vm, timeOf(latest?.name ?? ""));
+      return { vm, name: oneLine(String(latest?.vmName)), backups, pause };
     });
+    const next = remaining.length > page.length ? page.at(-1) : undefined;
+    this.#listing = next === undefined ? undefined : listing;
     return {
       authorities: authorities(),
       items: items.filter(({ backups }) => backups.length > 0),
-      missing: [...new Set([...hung, ...await outOfSight()])],
-      next: remaining.length > page.length ? page.at(-1) : undefined,
+      missing: listing.missing,
+      next,
     };
   }
 
@@ -119,6 +139,14 @@ export class BackupExports implements SourceReader {
     const content = await this.#o.store.readState(await this.#find(vm, backup), file);
     if (content === undefined) throw new VirtxError("not_found", msg`it has no ${safe(file)}`);
     return content;
+  }
+
+  async #list(): Promise<Listing> {
+    const { store, outOfSight, pauses } = this.#o;
+    const { answering: pools, hung } = await store.probe();
+    const vms = [...await store.vms(pools)].sort();
+    const missing = [...new Set([...hung, ...await outOfSight()])];
+    return { at: performance.now(), vms, pools, missing, pauseOf: pauses() };
   }
 
   /** A pull goes on with a backup that has expired meanwhile, as long as its files are there. */

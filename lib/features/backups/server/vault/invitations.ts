@@ -1,35 +1,26 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes } from "node:crypto";
-import * as z from "zod";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
-import { OWN_DIRECTORY } from "../../../../model/paths.ts";
 import { apiAddressOf, fingerprintText, isDigestOf } from "../../../../peers/other_clusters.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
-import { AtomicDirectory } from "../../../../posix/atomic_directory.ts";
-import { parseIfJson } from "../../../../std/json.ts";
 import { RateLimit } from "../../../../std/rate_limit.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import { INVITATION_PREFIX } from "../../model/vault.ts";
-import { Receipt } from "../../schema/vault_protocol.ts";
-import type { HeldVmList, StoredVault } from "../../schema/vaults.ts";
+import type { StoredVault } from "../../schema/vaults.ts";
 import type { VaultSite } from "./site.ts";
 
 const INVITATION_MS = 3_600_000;
-const RECEIPT_MAX_BYTES = 2 << 20;
-const StoredReceipt = Receipt.extend({ time: z.int() });
 
 /** The source's side: it knows only the digest of each vault's key, and nothing by which to reach a vault. */
 export class Invitations {
   readonly #site: VaultSite;
-  readonly #receipts: AtomicDirectory;
   /** Strangers must not be able to keep the storage busy. */
   readonly #rereads = new RateLimit(5, 1_000);
 
   constructor(site: VaultSite) {
     this.#site = site;
-    this.#receipts = new AtomicDirectory({ tree: site.tree, directory: `${OWN_DIRECTORY}/vault-receipts` });
   }
 
   /** This cluster's CAs, as PEM. @throws VirtxError unimplemented: it has none */
@@ -98,22 +89,6 @@ export class Invitations {
       : (await this.#known()).find(fits);
     if (vault && fits(vault)) return vault;
     throw new VirtxError("unauthenticated", msg`The key is unknown, or was revoked`);
-  }
-
-  async keepReceipt({ id }: StoredVault, receipt: Receipt): Promise<void> {
-    const content = new TextEncoder().encode(JSON.stringify({ ...receipt, time: this.#site.clock() }));
-    await this.#receipts.write(id, () => content);
-  }
-
-  /** What the vault held after its last pull, by its own account. */
-  async receiptOf({ id }: StoredVault): Promise<HeldVmList> {
-    const content = await this.#receipts.read(id, RECEIPT_MAX_BYTES);
-    return content && StoredReceipt.safeParse(parseIfJson(content)).data ||
-      { time: 0, more: false, items: [] };
-  }
-
-  async forgetReceipt({ id }: StoredVault): Promise<void> {
-    await this.#receipts.remove(id);
   }
 
   async #known(): Promise<readonly StoredVault[]> {

@@ -1,16 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Buffer } from "node:buffer";
 import { errorDetail, isAway, VirtxError } from "../../../../model/error.ts";
-import { joined, type MessageLike, msg } from "../../../../model/message.ts";
+import { joined, type MessageLike, msg, safe } from "../../../../model/message.ts";
+import { judgeBackup, type JudgedDisk } from "../../../../model/storage/backup_verdict.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
-import { pendingBackups, type SourceBackup } from "../../model/vault.ts";
-import { RECEIPT_VMS_MAX } from "../../schema/vault_protocol.ts";
+import { lackingAfter, pendingBackups, type SourceBackup } from "../../model/vault.ts";
+import {
+  type Description,
+  type Receipt,
+  RECEIPT_ITEMS_MAX_BYTES,
+  RECEIPT_VMS_MAX,
+} from "../../schema/vault_protocol.ts";
 import type { PullOptions, PullResult, Source } from "../../schema/vaults.ts";
 import type { Track } from "../plans.ts";
-import { receiveBackup } from "./arrival.ts";
+import { checkedDefinition, receiveBackup } from "./arrival.ts";
 import { discardDraft, draftOf } from "./drafts.ts";
 import { type HeldVm, Holding } from "./holdings.ts";
 import type { SourceConnection } from "./link.ts";
+import { hasSelector, isExcluded, isSelected } from "./selection.ts";
 import type { VaultSite } from "./site.ts";
 import type { Catalog } from "./source_reader.ts";
 
@@ -20,6 +28,9 @@ const FAILURES_SHOWN = 3;
 /** For how long a verified base need not be read again before others are pruned. */
 const BASES_TRUSTED_MS = 7 * 86_400_000;
 
+/** Why a vault does not pull a VM that it has itself, such as one that was moved there. */
+export const OWN_VM = "this server has a VM with its UUID";
+
 type ListedVm = Catalog["items"][number];
 
 export interface PullRequest {
@@ -28,6 +39,8 @@ export interface PullRequest {
   readonly options: PullOptions;
   /** What the vault holds, by VM. The pull keeps it current. */
   readonly held: Map<string, HeldVm>;
+  /** Gets the names of the VMs that are left out as {@link OWN_VM}, by UUID. */
+  readonly own: Map<string, string>;
   readonly control: OperationControl;
   /** Gets the source's present CAs. */
   readonly onAuthorities: (authorities: string) => Promise<void>;
@@ -40,15 +53,18 @@ export class Pull {
   readonly #failures: MessageLike[] = [];
   #pulled = 0;
   #pruned = 0;
+  /** What all held VMs take. */
+  #usedMiB: number;
 
   constructor(site: VaultSite, request: PullRequest) {
     this.#site = site;
     this.#request = request;
+    this.#usedMiB = request.held.values().reduce((sum, { size }) => sum + size, 0);
   }
 
   /** One VM that fails keeps no other out. @throws VirtxError conflict: some have failed; as the link */
   async run(): Promise<PullResult> {
-    const { link, options: { vms: wanted }, held } = this.#request;
+    const { source, link, options: { vms: wanted }, held, own, control } = this.#request;
     const listed = new Set<string>();
     const unmatched = new Set(wanted);
     const missing = new Set<string>();
@@ -65,11 +81,12 @@ export class Pull {
     for (const name of unmatched) this.#failures.push(msg`the source has no backup of "${name}"`);
     for (const pool of missing) this.#failures.push(msg`the source's host cannot read its pool ${pool}`);
     // The backups of a VM that is not listed may be in a pool that is missing.
-    const unlisted = wanted || missing.size > 0 ? [] : [...held.values()].filter(({ vm }) => !listed.has(vm));
-    for (const { vm, name } of unlisted) await this.#forVm(vm, name, () => this.#noteVanished(vm));
-    const items = [...held.values()].filter(({ backups }) => backups > 0)
-      .map(({ vm, taken, tested, passed }) => ({ vm, taken, tested, passed }));
-    await link.sendReceipt({ items: items.slice(0, RECEIPT_VMS_MAX), more: items.length > RECEIPT_VMS_MAX });
+    const unlisted = wanted || missing.size > 0 ? [] : [...held].filter(([vm]) => !listed.has(vm));
+    for (const [vm, { name }] of unlisted) await this.#forVm(vm, name, () => this.#noteVanished(vm));
+    for (const name of own.values().take(FAILURES_SHOWN)) {
+      control.warn(msg`VM "${name}" is left out: ${safe(OWN_VM)}`);
+    }
+    await link.sendReceipt(receiptOf(source, held.values()));
     if (this.#failures.length > 0) throw new VirtxError("conflict", this.#failureText());
     return { pulled: this.#pulled, bytes: link.bytes, pruned: this.#pruned };
   }
@@ -102,18 +119,48 @@ export class Pull {
     }
   }
 
-  async #pullVm({ vm, backups }: ListedVm): Promise<void> {
-    const { store } = this.#site;
-    const { source, options: { latest } } = this.#request;
+  async #pullVm(entry: ListedVm): Promise<void> {
+    const { store, inventory, clock } = this.#site;
+    const { source, own, options: { latest, vms: wanted } } = this.#request;
+    const { vm, name, backups, pause } = entry;
     const holding = await this.#read(vm);
     await holding.markListed(true);
+    if (!wanted && !await this.#isSelected(entry, holding)) {
+      if (holding.draftMiB > 0) await discardDraft(store, draftOf(source, vm));
+      return await this.#prune(vm);
+    }
+    if (!wanted && !latest && inventory.vm(vm)) {
+      own.set(vm, name.slice(0, 64));
+      return await this.#prune(vm);
+    }
     try {
       await (latest ? this.#pullLatest(holding, backups) : this.#pullPending(holding, backups));
       await discardDraft(store, draftOf(source, vm));
+      if (pause) await (await this.#read(vm)).markPause(pause, clock());
     } finally {
       // Also after a failure, since a full quota only ends by this.
-      if (!latest && !this.#request.control.signal.aborted) await this.#prune(vm);
+      if (!this.#request.control.signal.aborted) await this.#prune(vm);
     }
+  }
+
+  /** By the latest of its backups that the source can describe. */
+  async #isSelected({ vm, name, backups }: ListedVm, holding: Holding): Promise<boolean> {
+    const { source, link } = this.#request;
+    if (isExcluded(source, vm, name)) return false;
+    if (!hasSelector(source)) return true;
+    for (const backup of backups.toReversed()) {
+      const held = holding.backups.find(({ pulled }) => pulled.id === backup.id);
+      try {
+        return isSelected(
+          source,
+          vm,
+          held?.shown.vmdef ?? checkedDefinition(await link.describe(vm, backup)).vmdef,
+        );
+      } catch (error) {
+        if (!isAboutBackup(error)) throw error;
+      }
+    }
+    return true; // so that the pull says what is wrong with them
   }
 
   async #pullPending(holding: Holding, listed: readonly SourceBackup[]): Promise<void> {
@@ -126,7 +173,7 @@ export class Pull {
       )
     ) {
       try {
-        await this.#receive(holding.vm, backup, false);
+        await this.#receive(holding.vm, backup, await this.#request.link.describe(holding.vm, backup), false);
         refusal = undefined;
       } catch (error) {
         // A backup that is damaged or gone at the source must not keep the later ones out.
@@ -137,44 +184,52 @@ export class Pull {
     if (refusal) throw refusal;
   }
 
+  /** Pulls the latest backup that can be relied on, and then the latest copy of each disk that this lacks. */
   async #pullLatest({ vm, sound }: Holding, listed: readonly SourceBackup[]): Promise<void> {
-    const { before } = this.#request.options;
+    const { link, control, options: { before } } = this.#request;
+    let lacking: readonly JudgedDisk[] | undefined;
     for (const backup of listed.filter(({ name }) => !before || name < before).reverse()) {
-      if (sound.some(({ pulled }) => pulled.id === backup.id)) return;
       try {
-        if (await this.#receive(vm, backup, true)) return;
+        const description = await link.describe(vm, backup);
+        const verdict = judgeBackup({ ...description, vmdef: checkedDefinition(description).vmdef });
+        const remaining = lackingAfter(verdict, lacking);
+        if (remaining === undefined) continue;
+        if (sound.every(({ pulled }) => pulled.id !== backup.id)) {
+          await this.#receive(vm, backup, description, true);
+        }
+        lacking = remaining;
+        if (lacking.length === 0) return;
       } catch (error) {
-        if (!isAboutBackup(error) || this.#request.control.signal.aborted) throw error;
-        this.#request.control.warn(
-          msg`backup ${backup.name} of VM "${vm}" is left out: ${errorDetail(error)}`,
-        );
+        if (!isAboutBackup(error) || control.signal.aborted) throw error;
+        control.warn(msg`backup ${backup.name} of VM "${vm}" is left out: ${errorDetail(error)}`);
       }
     }
+    if (lacking) return;
     throw new VirtxError("conflict", msg`the source has no such backup that is neither damaged nor suspect`);
   }
 
-  /** Returns false for a suspect backup that a user has not asked for. */
-  async #receive(vm: string, backup: SourceBackup, isChosen: boolean): Promise<boolean> {
+  async #receive(
+    vm: string,
+    backup: SourceBackup,
+    description: Description,
+    isChosen: boolean,
+  ): Promise<void> {
     const { inventory, backups } = this.#site;
-    const { source, link: reader, held, control } = this.#request;
-    const description = await reader.describe(vm, backup);
-    if (isChosen && description.doubt) return false;
+    const { source, link: reader, control } = this.#request;
     // The source could otherwise slip its own data in as the latest backup of any VM that runs here.
-    if (inventory.vm(vm) && !isChosen) {
-      throw new VirtxError("duplicate", msg`this server has a VM with its UUID`);
-    }
-    const othersMiB = held.values().reduce((sum, other) => other.vm === vm ? sum : sum + other.size, 0);
+    if (inventory.vm(vm) && !isChosen) throw new VirtxError("duplicate", safe(OWN_VM));
     const holding = await this.#read(vm);
+    const othersMiB = this.#usedMiB - holding.backupsMiB - holding.draftMiB;
     await receiveBackup(this.#site, { reader, holding, backup, description, othersMiB, isChosen, control });
     this.#pulled++;
     const arrived = (await this.#read(vm)).backups.filter(({ pulled }) => pulled.id === backup.id);
     await backups.restorability.review(vm, source.pool, arrived.map(({ shown }) => shown));
-    return true;
   }
 
   async #prune(vm: string): Promise<void> {
     const { backups } = this.#site;
-    const { source, control } = this.#request;
+    const { source, control, options } = this.#request;
+    if (options.latest) return;
     let holding = await this.#read(vm);
     if (holding.unretained.length > 0) {
       // Nothing is pruned until the backups that stay have been read back intact.
@@ -194,7 +249,8 @@ export class Pull {
     const { store, log } = this.#site;
     const { source } = this.#request;
     await discardDraft(store, draftOf(source, vm));
-    if (await (await this.#read(vm)).markListed(false)) {
+    const holding = await this.#read(vm);
+    if (holding.isSelected && await holding.markListed(false)) {
       log.warn("a source has lost all backups of a VM", { source: source.name, vm });
     }
   }
@@ -202,6 +258,7 @@ export class Pull {
   async #read(vm: string): Promise<Holding> {
     const { source, held } = this.#request;
     const holding = await Holding.read(this.#site.store, source, vm);
+    this.#usedMiB += holding.backupsMiB + holding.draftMiB - (held.get(vm)?.size ?? 0);
     if (holding.backups.length + holding.draftMiB > 0) held.set(vm, holding.summary);
     else held.delete(vm);
     return holding;
@@ -211,6 +268,15 @@ export class Pull {
     const more = this.#failures.length - FAILURES_SHOWN;
     return joined([...this.#failures.slice(0, FAILURES_SHOWN), ...more > 0 ? [msg`${more} more`] : []], "; ");
   }
+}
+
+/** As many VMs as fit into one request. */
+function receiptOf({ every, test }: Source, held: Iterable<HeldVm>): Receipt {
+  const all = [...held].filter(({ backups }) => backups > 0).map(({ receipt }) => receipt);
+  let bytes = 0;
+  const items = all.slice(0, RECEIPT_VMS_MAX)
+    .filter((item) => (bytes += Buffer.byteLength(JSON.stringify(item)) + 1) <= RECEIPT_ITEMS_MAX_BYTES);
+  return { items, more: items.length < all.length, every, test };
 }
 
 /** Whether only this one backup is at fault, so that another may do. */

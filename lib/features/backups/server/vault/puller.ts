@@ -3,19 +3,21 @@ import * as z from "zod";
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { Fault } from "../../../../diagnostics/health.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
-import { errorDetail, VirtxError } from "../../../../model/error.ts";
+import { errorDetail, errorMessage, VirtxError } from "../../../../model/error.ts";
 import { messageAt, type MessageLike, msg, safe, withFields } from "../../../../model/message.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
 import { RETRY_MS } from "../../../../scheduler/jobs/deferrals.ts";
 import { timeText } from "../../../../scheduler/jobs/timing.ts";
 import { inBackground } from "../../../../std/background.ts";
+import { byName } from "../../../../std/by_name.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { alsoAbortedBy, notify } from "../../../../std/notices.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
-import type { PullOptions, PullResult, Source, StoredVault } from "../../schema/vaults.ts";
+import { overdueAt } from "../../model/vault.ts";
+import type { HeldVmList, PullOptions, PullResult, Source, StoredVault } from "../../schema/vaults.ts";
 import type { CheckRule, Track } from "../plans.ts";
 import { type HeldVm, Holding } from "./holdings.ts";
-import { Pull } from "./pull.ts";
+import { OWN_VM, Pull } from "./pull.ts";
 import type { VaultSite } from "./site.ts";
 
 /**
@@ -24,6 +26,7 @@ import type { VaultSite } from "./site.ts";
 const SURVEY_MS = 3_600_000;
 const VERIFY_MS = 7 * 86_400_000;
 const ALERTS_SHOWN = 3;
+const LEAVE_MS = 3_000;
 
 /** What a pull leaves in the slot of its source. */
 const NoteSchema = z.object({
@@ -34,6 +37,13 @@ const NoteSchema = z.object({
   error_fields: z.any().optional(),
 }).catch({ attempted: 0, pulled: 0, error: "" });
 export type PullNote = z.infer<typeof NoteSchema>;
+
+interface Survey {
+  readonly held: Map<string, HeldVm>;
+  /** When it was made, on the monotonic clock, and for which choice of VMs. */
+  readonly at: number;
+  readonly selection: string;
+}
 
 /** The name of the cluster secret with the credential for a source. */
 export function credentialSecret({ id }: Pick<Source, "id">): string {
@@ -48,7 +58,9 @@ export function sourceIn(vault: StoredVault | undefined): Source | undefined {
 export class Puller {
   readonly #site: VaultSite;
   /** All of these are by the ID of the source. */
-  readonly #surveys = new Map<string, { readonly held: Map<string, HeldVm>; readonly at: number }>();
+  readonly #surveys = new Map<string, Survey>();
+  /** What the last pull has left out because this server has the VM itself: the names by UUID. */
+  readonly #ownVms = new Map<string, ReadonlyMap<string, string>>();
   readonly #locks = new KeyedMutex();
   readonly #reported = new Set<string>();
   readonly #stops = new Map<string, AbortController>();
@@ -130,7 +142,7 @@ export class Puller {
 
   /** Ends the alerts of VMs, so that retention applies to them again. */
   async accept(name: string, vms: readonly string[], { isDryRun }: Mode = {}): Promise<void> {
-    const { store, log } = this.#site;
+    const { store, log, clock } = this.#site;
     const source = await this.source(name);
     await onStorage(msg`Cannot accept backups from "${name}"`, async () => {
       const holdings = await Array.fromAsync(vms, (vm) => Holding.read(store, source, vm));
@@ -138,7 +150,7 @@ export class Puller {
       if (unknown) throw new VirtxError("no_such_backup", msg`there are none of VM "${unknown.vm}"`);
       if (isDryRun) return;
       for (const holding of holdings) {
-        await holding.accept();
+        await holding.accept(clock());
         this.#surveys.get(source.id)?.held.set(
           holding.vm,
           (await Holding.read(store, source, holding.vm)).summary,
@@ -167,11 +179,39 @@ export class Puller {
   /** What the vault holds of a source, by VM. While a pull is under way, that keeps it current. */
   async held(source: Source, maxAgeMs: number): Promise<Map<string, HeldVm>> {
     const known = this.#surveys.get(source.id);
-    const isCurrent = known && (this.#locks.isLocked(source.id) || performance.now() - known.at < maxAgeMs);
-    if (isCurrent) return known.held;
-    const held = await this.#survey(source);
-    if (!this.#locks.isLocked(source.id)) this.#surveys.set(source.id, { held, at: performance.now() });
-    return held;
+    const isCurrent = known?.selection === selectionOf(source) && performance.now() - known.at < maxAgeMs;
+    if (known && (isCurrent || this.#locks.isLocked(source.id))) return known.held;
+    const survey = await this.#survey(source);
+    if (!this.#locks.isLocked(source.id)) this.#surveys.set(source.id, survey);
+    return survey.held;
+  }
+
+  /** The VMs that the vault holds, and those that it cannot pull, as users see them. */
+  async vms(source: Source): Promise<HeldVmList["items"]> {
+    const { inventory } = this.#site;
+    const held = [...(await this.held(source, 0)).values()].filter(({ backups }) => backups > 0);
+    const items = held.map((one) => {
+      const { receipt, name, backups, size, alert, isSelected } = one;
+      const stop = this.#stopOf(source, one);
+      const note = !isSelected ? "not selected" : inventory.vm(receipt.vm) ? OWN_VM : stop ?? "";
+      return { ...receipt, name, backups, size, alert, overdue: stop !== undefined, note };
+    });
+    const listed = new Set(items.map(({ vm }) => vm));
+    const none = { taken: 0, tested: 0, passed: false, backups: 0, size: 0, alert: "", overdue: false };
+    const own = [...this.#ownVms.get(source.id) ?? []].filter(([vm]) => !listed.has(vm) && inventory.vm(vm));
+    return [...items, ...own.map(([vm, name]) => ({ vm, name, ...none, note: OWN_VM }))].sort(byName);
+  }
+
+  /** Tells a source that this vault no longer answers for its backups. It may well be unreachable. */
+  async takeLeave(source: Source): Promise<void> {
+    const { connect, log } = this.#site;
+    try {
+      const signal = AbortSignal.timeout(LEAVE_MS);
+      using link = connect({ ...source, credential: await this.#credential(source), signal });
+      await link.sendReceipt({ items: [], more: true, ended: true });
+    } catch (error) {
+      log.info("a deleted source was not reached", { source: source.name, reason: errorMessage(error) });
+    }
   }
 
   /** The VMs whose backups are verified or booted regularly. */
@@ -181,7 +221,9 @@ export class Puller {
         const everyMs = kind === "test" ? 1_000 * source.test : VERIFY_MS;
         const vms = everyMs > 0 ? [...this.#surveys.get(source.id)?.held.values() ?? []] : [];
         return vms.filter(({ backups }) => backups > 0)
-          .map(({ vm, name }) => [vm, { everyMs, label: `"${name}" from "${source.name}"` }] as const);
+          .map(({ receipt: { vm }, name }) =>
+            [vm, { everyMs, label: `"${name}" from "${source.name}"` }] as const
+          );
       }),
     );
   }
@@ -194,8 +236,10 @@ export class Puller {
     // A pull of some backups says nothing about the others.
     const isWhole = options.vms === undefined && !options.latest || source.every === 0;
     try {
-      const held = await this.#survey(source);
-      this.#surveys.set(source.id, { held, at: performance.now() });
+      const survey = await this.#survey(source);
+      this.#surveys.set(source.id, survey);
+      const own = new Map<string, string>();
+      if (options.vms === undefined && !options.latest) this.#ownVms.set(source.id, own);
       using link = connect({ ...source, credential: await this.#credential(source), signal: control.signal });
       const onAuthorities = async (authorities: string): Promise<void> => {
         if (authorities === source.authorities) return;
@@ -207,8 +251,8 @@ export class Puller {
               : now,
         );
       };
-      const result = await new Pull(this.#site, { source, link, options, held, control, onAuthorities })
-        .run();
+      const request = { source, link, options, held: survey.held, own, control, onAuthorities };
+      const result = await new Pull(this.#site, request).run();
       if (isWhole) slot.note = { attempted: clock(), pulled: clock(), error: "" };
       return result;
     } catch (error) {
@@ -221,14 +265,22 @@ export class Puller {
     }
   }
 
-  async #survey(source: Source): Promise<Map<string, HeldVm>> {
+  async #survey(source: Source): Promise<Survey> {
     const { store } = this.#site;
     const held = new Map<string, HeldVm>();
     for (const vm of await store.vms(store.pools)) {
       const holding = await Holding.read(store, source, vm);
       if (holding.backups.length + holding.draftMiB > 0) held.set(vm, holding.summary);
     }
-    return held;
+    return { held, at: performance.now(), selection: selectionOf(source) };
+  }
+
+  /** Says since when no backup of a VM has arrived, if that is too long. */
+  #stopOf({ every, expect }: Source, { awaited, receipt }: HeldVm): string | undefined {
+    const { inventory, clock } = this.#site;
+    if (every === 0 || awaited === undefined || inventory.vm(receipt.vm)) return undefined;
+    if (clock() <= overdueAt(awaited, expect)) return undefined;
+    return `no backup with all its disks has arrived since ${timeText(awaited.since)}`;
   }
 
   async #credential(source: Source): Promise<string> {
@@ -248,12 +300,18 @@ export class Puller {
     const arrived = vms.reduce((latest, vm) => Math.max(latest, vm.arrived), 0);
     const isSilent = source.every > 0 && source.expect > 0 &&
       clock() - Math.max(arrived, source.added) > 1_000 * source.expect;
+    // While nothing arrives, the source's own problem says it all.
+    const stopped = isSilent ? "" : vmsText(vms, (vm) => this.#stopOf(source, vm));
+    const suspect = vmsText(vms, ({ alert }) => alert);
     const reasons: Readonly<Record<VaultProblem, MessageLike | false>> = {
       vault_pull_failed: note.error !== "" &&
         msg`the last pull from "${source.name}" has failed: ${messageAt(note, "error")}`,
       vault_source_silent: isSilent &&
         msg`no backup has arrived from "${source.name}" since ${safe(timeText(arrived || source.added))}`,
-      vault_backups_suspect: alertsText(source, vms.filter(({ alert }) => alert !== "")),
+      vault_vm_silent: stopped !== "" &&
+        msg`source "${source.name}" has stopped sending these VMs: ${stopped}`,
+      vault_backups_suspect: suspect !== "" &&
+        msg`source "${source.name}" may be under attack, so these VMs are not pruned: ${suspect}`,
     };
     this.#reported.add(source.id);
     for (const code of PROBLEMS) {
@@ -268,6 +326,7 @@ export class Puller {
   #forget(id: string): void {
     this.#reported.delete(id);
     this.#surveys.delete(id);
+    this.#ownVms.delete(id);
     for (const code of PROBLEMS) this.#site.health?.clear(`${code} ${id}`);
   }
 
@@ -282,15 +341,21 @@ export class Puller {
 const PROBLEMS = [
   "vault_pull_failed",
   "vault_source_silent",
+  "vault_vm_silent",
   "vault_backups_suspect",
 ] as const satisfies Fault["code"][];
 type VaultProblem = (typeof PROBLEMS)[number];
 
-function alertsText({ name }: Source, vms: readonly HeldVm[]): MessageLike | false {
-  if (vms.length === 0) return false;
-  const shown = vms.slice(0, ALERTS_SHOWN).map((vm) => `"${vm.name}": ${vm.alert}`).join("; ");
-  const more = vms.length > ALERTS_SHOWN ? msg`; and ${vms.length - ALERTS_SHOWN} more` : "";
-  return msg`source "${name}" may be under attack, so these VMs are not pruned: ${shown}${more}`;
+/** The first VMs that have a reason, each with it. Empty if none has. */
+function vmsText(vms: readonly HeldVm[], reasonOf: (vm: HeldVm) => string | undefined): string {
+  const affected = vms.filter(reasonOf);
+  const shown = affected.slice(0, ALERTS_SHOWN).map((vm) => `"${vm.name}": ${reasonOf(vm)}`);
+  const more = affected.length - shown.length;
+  return [...shown, ...more > 0 ? [`and ${more} more`] : []].join("; ");
+}
+
+function selectionOf({ selector, exclude }: Source): string {
+  return JSON.stringify([selector, exclude]);
 }
 
 function slotOf(id: string): string {

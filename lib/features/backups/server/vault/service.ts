@@ -3,6 +3,7 @@ import { once } from "../../../../std/once.ts";
 import type { Track } from "../plans.ts";
 import type { BackupService } from "../service.ts";
 import type { Puller } from "./puller.ts";
+import type { Receipts } from "./receipts.ts";
 import type { VaultHost } from "./site.ts";
 import type { Vaults } from "./vaults.ts";
 
@@ -10,10 +11,16 @@ import type { Vaults } from "./vaults.ts";
 export class VaultService {
   readonly load: () => Promise<Vaults>;
   readonly objects: VaultHost["vaults"];
+  readonly #receipts: () => Promise<Receipts>;
   #puller: Puller | undefined;
+  #hadVaults = false;
 
   constructor(service: Pick<BackupService, "parts" | "backups">, host: VaultHost) {
     this.objects = host.vaults;
+    // Apart from the rest, because every host of a source reads them.
+    this.#receipts = once(async () =>
+      new (await import("./receipts.ts")).Receipts({ ...await service.parts(), ...host })
+    );
     this.load = once(async () => {
       const { Vaults } = await import("./vaults.ts");
       const { SourceLink } = await import("./link.ts");
@@ -24,7 +31,7 @@ export class VaultService {
         connect: (options) => new SourceLink(options),
         backups: await service.backups(),
         images: new Images(host.sockets),
-      });
+      }, await this.#receipts());
     });
   }
 
@@ -37,6 +44,12 @@ export class VaultService {
   async pull(track: Track): Promise<void> {
     this.#puller ??= (await this.load()).puller;
     await this.#puller.tick(track);
+  }
+
+  /** Reports what this cluster's vaults have found, and those that have fallen silent. */
+  async reportReceipts(): Promise<void> {
+    this.#hadVaults ||= this.objects.cached.values().some(({ keyDigest }) => keyDigest);
+    if (this.#hadVaults) await (await this.#receipts()).report();
   }
 
   rules(field: "verify" | "test"): ReturnType<Puller["rules"]> | undefined {

@@ -23,7 +23,7 @@ export interface VaultHost extends OwnAddresses {
 export interface VaultSite
   extends VaultHost, Pick<BackupsOptions, "store" | "storage" | "inventory" | "work" | "clock" | "fault"> {
   readonly backups: Pick<Backups, "scrub" | "folds" | "restorability" | "outOfSight">;
-  readonly backupServices: Pick<BackupServices, "slots" | "secrets">;
+  readonly backupServices: Pick<BackupServices, "slots" | "secrets" | "backupJobs">;
   readonly hypervisor: Pick<BackupsOptions["hypervisor"], "libvirtVersion">;
   readonly images: Images;
   readonly connect: (options: LinkOptions) => SourceConnection;

@@ -2,10 +2,10 @@
 /**
  * Vaults: a server that pulls a cluster's backups, and keeps them out of that cluster's reach.
  *
- * At the source, invitations.ts knows the vaults' keys, and exports.ts reads backups for them. At the vault,
- * puller.ts schedules a pull.ts, which has arrival.ts write each new backup and holdings.ts choose what to
- * prune. The results are ordinary backups, so verification, drills and restores need nothing of their own.
- * The source is not trusted: see model/vault.ts and internals/vault.md.
+ * At the source, invitations.ts knows the vaults' keys, exports.ts reads backups for them, and receipts.ts
+ * keeps what they report. At the vault, puller.ts schedules a pull.ts, which has arrival.ts write each new
+ * backup and holdings.ts choose what to prune. The results are ordinary backups, so verification, drills and
+ * restores need nothing of their own. The source is not trusted: see model/vault.ts and internals/vault.md.
  */
 import { randomBytes } from "node:crypto";
 import type { Mode } from "../../../../model/dry_run.ts";
@@ -31,7 +31,9 @@ import { discardDraft, draftOf } from "./drafts.ts";
 import { BackupExports } from "./exports.ts";
 import { Invitations, unsecured } from "./invitations.ts";
 import { SourceLink } from "./link.ts";
+import { pausesAt } from "./pauses.ts";
 import { credentialSecret, Puller, sourceIn } from "./puller.ts";
+import { Receipts } from "./receipts.ts";
 import type { VaultSite } from "./site.ts";
 
 /** How old the numbers in a list may be. To count them reads every manifest. */
@@ -45,15 +47,18 @@ export class Vaults {
   readonly invitations: Invitations;
   readonly exports: BackupExports;
   readonly puller: Puller;
+  readonly receipts: Receipts;
   readonly #site: VaultSite;
 
-  constructor(site: VaultSite) {
+  constructor(site: VaultSite, receipts: Receipts = new Receipts(site)) {
     this.#site = site;
+    this.receipts = receipts;
     this.invitations = new Invitations(site);
     this.exports = new BackupExports({
       store: site.store,
       authorities: () => this.invitations.authorities,
       outOfSight: () => site.backups.outOfSight(),
+      pauses: () => pausesAt(site.clock(), site.inventory, site.backupServices.backupJobs.cached.values()),
     });
     this.puller = new Puller(site);
   }
@@ -70,10 +75,8 @@ export class Vaults {
   async vms(name: string): Promise<HeldVmList> {
     const vault = await this.#named(name);
     const source = sourceIn(vault);
-    if (source === undefined) return await this.invitations.receiptOf(vault);
-    const held = [...(await this.puller.held(source, 0)).values()].filter(({ backups }) => backups > 0);
-    const items = held.sort(byName).map(({ arrived: _, ...vm }) => vm);
-    return { time: this.#site.clock(), more: false, items };
+    if (source === undefined) return await this.receipts.held(vault);
+    return { time: this.#site.clock(), detailed: true, more: false, items: await this.puller.vms(source) };
   }
 
   /**
@@ -145,8 +148,9 @@ export class Vaults {
     const source = sourceIn(vault);
     await vaults.change(name, () => undefined, mode);
     if (mode.isDryRun || vault === undefined) return;
-    if (source === undefined) return await this.invitations.forgetReceipt(vault);
+    if (source === undefined) return await this.receipts.forget(vault);
     await this.puller.stop(source);
+    await this.puller.takeLeave(source);
     await secrets.service?.delete(credentialSecret(source), true, mode).catch(ignoring("not_found"));
     for (const vm of await store.vms([source.pool])) await discardDraft(store, draftOf(source, vm));
   }
@@ -159,10 +163,19 @@ export class Vaults {
 
   async #describeVault(vault: StoredVault): Promise<Vault> {
     const { name, keyDigest, invitation } = vault;
-    const { time, items } = await this.invitations.receiptOf(vault);
+    const { time, items } = await this.receipts.held(vault);
+    const error = String(await this.receipts.trouble(vault) ?? "");
     const unpaired = this.#site.clock() < (invitation?.expires ?? 0) ? "invited" : "expired";
-    const state = keyDigest === undefined ? unpaired : time === 0 ? "waiting" : "ok";
-    return { name, role: "vault", state, error: "", pulled: time, vms: items.length };
+    const state = keyDigest === undefined ? unpaired : time === 0 ? "waiting" : error ? "failed" : "ok";
+    return {
+      name,
+      role: "vault",
+      state,
+      error,
+      pulled: time,
+      vms: items.length,
+      invited: invitation?.expires,
+    };
   }
 
   async #describeSource(source: Source): Promise<Vault> {

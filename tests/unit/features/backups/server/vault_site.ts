@@ -5,6 +5,7 @@ import { Health } from "../../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../../lib/diagnostics/log.ts";
 import { SOURCE_DEFAULTS } from "../../../../../lib/features/backups/model/vault.ts";
 import type { PullOptions, StoredVault } from "../../../../../lib/features/backups/schema/vaults.ts";
+import type { Receipt } from "../../../../../lib/features/backups/schema/vault_protocol.ts";
 import { BackupExports } from "../../../../../lib/features/backups/server/vault/exports.ts";
 import type { SourceConnection } from "../../../../../lib/features/backups/server/vault/link.ts";
 import type { SourceReader } from "../../../../../lib/features/backups/server/vault/source_reader.ts";
@@ -23,6 +24,7 @@ export const CLUSTER = 2 ** 16;
 export const DAY_MS = 86_400_000;
 const POOL = "/vms";
 const DISK = "/vms/ds/web.qcow2";
+const DATA_DISK = "/vms/ds/data.qcow2";
 
 interface NewBackup {
   /** The clusters that get new data, or zeros. */
@@ -32,6 +34,13 @@ interface NewBackup {
   readonly clusters?: number;
   readonly vmdef?: Partial<Vmdef>;
   readonly variables?: string;
+  /** A second disk: its first so many clusters have this byte. Unless `isLeftOut`, it is copied in full. */
+  readonly data?: {
+    readonly clusters: number;
+    readonly byte: number;
+    readonly isLeftOut?: boolean;
+    readonly isSkipped?: boolean;
+  };
 }
 
 export function range(first: number, count: number): number[] {
@@ -47,9 +56,14 @@ export async function vaultSite(
 ) {
   await using held = new AsyncDisposableStack();
   const clocks = { source: Date.parse("2026-01-01T12:00Z"), vault: Date.parse("2026-01-01T12:00Z") };
-  const hooks: { lies: Partial<SourceReader>; onFault?: ((point: string) => void) | undefined } = {
+  const hooks: {
+    lies: Partial<SourceReader>;
+    onFault?: ((point: string) => void) | undefined;
+    pause?: number;
+  } = {
     lies: {},
   };
+  const receipts: Receipt[] = [];
   const health = new Health();
   const random = seededRandom(1);
   const origin = held.use(await SharedStorage.create());
@@ -63,9 +77,14 @@ export async function vaultSite(
     store: sourceStore,
     authorities: () => "CA",
     outOfSight: () => Promise.resolve([]),
+    pauses: () => () => hooks.pause,
   });
   const connect = (): SourceConnection => {
-    const link = { bytes: 0, [Symbol.dispose]() {}, sendReceipt: () => Promise.resolve() };
+    const link = {
+      bytes: 0,
+      [Symbol.dispose]() {},
+      sendReceipt: (receipt: Receipt) => Promise.resolve(void receipts.push(receipt)),
+    };
     for (const method of ["catalog", "describe", "extents", "read", "state"] as const) {
       Object.assign(link, {
         async [method](...args: unknown[]) {
@@ -111,14 +130,14 @@ export async function vaultSite(
   const expected = new Map<string, Uint8Array>();
   const moved = held.move();
   return {
-    ...{ host, sourceStore, store, backups, vaults, honest, hooks, clocks, vm },
+    ...{ host, sourceStore, store, backups, vaults, honest, hooks, clocks, vm, receipts },
     pass(ms: number): void {
       clocks.source += ms;
       clocks.vault += ms;
     },
     /** Makes a backup at the source, and returns its name there. */
     async backUp(
-      { written = [], zeroed = [], isFull, clusters, vmdef, variables }: NewBackup,
+      { written = [], zeroed = [], isFull, clusters, vmdef, variables, data }: NewBackup,
       of = vm,
     ): Promise<string> {
       const previous = isFull ? undefined : (await sourceStore.list(of)).at(-1);
@@ -147,6 +166,20 @@ export async function vaultSite(
       });
       if (commands.length > 0) await run("qemu-io", "-t", "unsafe", ...commands.flat(), "-c", "flush", file);
       if (variables) await sourceStore.writeState(place, "variables.fd", new TextEncoder().encode(variables));
+      const second = data && !data.isLeftOut ? [{ path: DATA_DISK, bytes: 64 * CLUSTER, why: "" }] : [];
+      if (data && !data.isLeftOut) {
+        const image = await sourceStore.createImage(place, 1, 64 * CLUSTER, undefined);
+        await run(
+          "qemu-io",
+          "-t",
+          "unsafe",
+          "-c",
+          `write -P ${data.byte} 0 ${data.clusters * CLUSTER}`,
+          "-c",
+          "flush",
+          image.file,
+        );
+      }
       const parent = previous && { name: previous.name, id: previous.manifest.id };
       const { manifest } = await sourceStore.finish(place, {
         id: crypto.randomUUID(),
@@ -159,9 +192,10 @@ export async function vaultSite(
           name: of === vm ? "web" : "other",
           nets: [],
           osdisk: diskAt(DISK),
+          ...data && { disks: [{ ...diskAt(DATA_DISK), ...data.isSkipped && { skip_backup: true } }] },
           ...vmdef,
         },
-        disks: [{ path: DISK, bytes: disk.length, why: "", parent }],
+        disks: [{ path: DISK, bytes: disk.length, why: "", parent }, ...second],
       });
       expected.set(manifest.id, disk.slice());
       return place.name;

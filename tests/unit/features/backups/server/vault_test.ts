@@ -221,7 +221,11 @@ Deno.test("a source that lies cannot replace a backup, exceed its quota, or stal
     site.pass(DAY_MS);
     await site.backUp({}, own);
     await site.backUp({ written: [3] });
-    await assert.rejects(site.pull(), /VM "other": this server has a VM with its UUID/);
+    await assert.rejects(site.pull({ vms: ["other"] }), /VM "other": this server has a VM with its UUID/);
+    assert.equal((await site.pull()).pulled, 1);
+    assert.deepEqual([await site.problems(), (await site.vaults.list())[0]?.state], ["", "ok"]);
+    const [{ name, backups, note } = assert.fail()] = (await site.vaults.vms("berlin")).items;
+    assert.deepEqual([name, backups, note], ["other", 0, "this server has a VM with its UUID"]);
     assert.deepEqual([(await site.store.list(own)).length, (await site.names()).length], [0, 3]);
     await site.sourceStore.delete((await site.sourceStore.list(own))[0] ?? assert.fail());
   });
