@@ -182,6 +182,11 @@ export const PROBLEM_CODES = {
     "Guest file systems are frozen",
     msg`virtxd thaws it as soon as its agent answers. If that never happens, restart the guest`,
   ],
+  guest_interrupted: [
+    "critical",
+    "A job has left a guest off or paused",
+    msg`Fix the cause; virtxd keeps trying to start it. To leave it off, run [virtx vm stop]`,
+  ],
   ha_blocked: [
     "critical",
     "HA restart is blocked",

@@ -317,7 +317,7 @@ export function interruptionFault(
   why: MessageLike,
 ): Fault & { readonly reason: Message } {
   return {
-    code: "guest_frozen",
+    code: "guest_interrupted",
     subject: `vm:${vm.uuid}`,
     reason: msg`VM "${vm.name}" is still ${safe(state)} after ${safe(job)}: ${why}`,
     ...state === "paused" && { remedy: msg`Fix the cause; virtxd keeps trying to resume the guest` },

@@ -295,6 +295,11 @@ export class WorkflowRun {
     const { isMove, changed, by } = this.#state;
     const requireWanted = () => {
       if (this.#isKeptOff) throw this.#calledOff();
+      if (!this.#state.isOwed || this.#isOwed || this.#guest !== "off") return;
+      throw new VirtxError(
+        "cancelled",
+        msg`Cannot ${this.#host.what(this.vm, "start")}: someone else has taken it over`,
+      );
     };
     requireWanted();
     // A cancellation must not leave a guest off that ran before.
@@ -320,7 +325,7 @@ export class WorkflowRun {
     const isOwed = !this.#isKeptOff && (step?.kind !== "stop" || next !== undefined) &&
       await this.#host.owed.owe(this.vm, {
         action: "start",
-        job: `an attempt to ${this.verb} it`,
+        job: `a ${this.verb.replace(" ", "")}`,
         guest: stopped?.guest,
         isSuspended: stopped?.isSuspended,
       });

@@ -39,7 +39,7 @@ Deno.test("a switchover gives its guest back, however long the remote is away", 
           2_000,
         );
         assert.match(JSON.stringify(await operation()), /virtxd keeps trying to resume its guest/);
-        assert.match(await a.must(problems), /VM "web" is still suspended after an attempt to switch over/);
+        assert.match(await a.must(problems), /VM "web" is still suspended after a switchover/);
         assert.match(await a.must("virtx replica list || true"), /failing.*still suspended/);
         await (await sites.withoutDaemon(1))[Symbol.asyncDispose]();
         await a.shows(problems, /still suspended/);

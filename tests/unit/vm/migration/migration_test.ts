@@ -580,7 +580,7 @@ Deno.test("a guest that stands still for a silent target is a problem until that
   const health = new Health();
   await using fixture = await Fixture.create({ health });
   const { host, peers, vm } = fixture;
-  const problem = () => health.conditions.find(({ code }) => code === "guest_frozen");
+  const problem = () => health.conditions.find(({ code }) => code === "guest_interrupted");
   await host.host.hypervisor.suspend(vm);
   const absent = peers.there;
   peers.there = undefined;

@@ -27,7 +27,9 @@ async function scene(others?: OtherHosts) {
   const began = Date.now();
   const s = await site({ timers: time, health, clock: () => began + time.now(), ...others && { others } });
   const problems = () =>
-    health.conditions.filter(({ code, subject }) => code === "guest_frozen" && subject === `vm:${s.uuid}`)
+    health.conditions.filter(({ code, subject }) =>
+      code === "guest_interrupted" && subject === `vm:${s.uuid}`
+    )
       .map(({ reason }) => reason).join();
   /** Lets time pass in leaps, between which libvirt can answer. */
   const passUntil = (what: string, isSo: () => unknown, leapMs = MINUTE) =>
@@ -56,7 +58,7 @@ type Scene = Awaited<ReturnType<typeof scene>>;
 async function strand(s: Scene): Promise<Disposable> {
   const outage = replaced(s.hypervisor, "start", away);
   await s.outcome(await s.begin("POST", "@/runstate/restart"));
-  assert.match(s.problems(), /VM "web" is still off after an attempt to restart it: .*it is away/);
+  assert.match(s.problems(), /VM "web" is still off after a restart: .*it is away/);
   await s.vms().primitives.owed.attempted(s.uuid, "start");
   return outage;
 }
@@ -229,6 +231,14 @@ Deno.test("a stop during a workflow holds although virtxd is killed afterwards",
     await s.outcome(await s.killedAt("workflow.start", "POST", "@/snapshots/revert", REVERT)),
     /stopped meanwhile/,
   );
+  assert.equal(await s.guest(), undefined);
+});
+
+Deno.test("a rollback does not start a VM whose debt has lost its point", async () => {
+  await using s = await scene();
+  const run = () => s.vms().primitives.owed.cancel(s.uuid, "start").then(away);
+  const outcome = await runDirectly(s, { verb: "switch over", stop: { force: 1 }, change: { run } });
+  assert.match(outcome, /someone else has taken it over$/);
   assert.equal(await s.guest(), undefined);
 });
 
