@@ -467,12 +467,22 @@ export const PROBLEM_CODES = {
     "VM exists at both sites",
     msg`End the wrong guest with [virtx vm kill], and delete that VM`,
   ],
+  vm_crashed: [
+    "critical",
+    "VM has crashed",
+    msg`Run [virtx vm start], or [virtx vm stop] if it is to stay off`,
+  ],
   vm_defined_twice: [
     "critical",
     "VM is defined on two hosts",
     msg`Remove the definition from the host that should not have the VM`,
   ],
   vm_emulated: ["info", "VM runs without KVM", msg`Run [virtx vm modernize], then stop and start the VM`],
+  vm_exposed: [
+    "info",
+    "A defect of QEMU endangers the VM",
+    msg`Upgrade QEMU, and then run [virtx vm restart]`,
+  ],
   vm_io_error: [
     "critical",
     "VM has I/O errors",

@@ -129,6 +129,7 @@ export const REMEDY_ACTIONS = {
   "vm replicate": ["admin", "vm"],
   "vm replicate --exclude": ["admin"],
   "vm rescan": ["operator", "vm"],
+  "vm restart": ["operator", "vm"],
   "vm secure-boot enroll": ["operator", "vm"],
   "vm start": ["operator", "vm"],
   "vm start --ignore-memory": ["admin", "vm"],

@@ -119,6 +119,7 @@ export const CORE_CONTROLS: RemedyControls = {
     ACTIONS.agent,
     ({ uuid }) => goToOffer(`/ui/vms/${uuid}/hardware`, { label: "Rescan", row: undefined }),
   ),
+  "vm restart": vmAction(ACTIONS.restart),
   "vm secure-boot enroll": onVm("Enroll the CAs", ACTIONS.start, async (vm) => {
     enrollCas(vm, (await ask("GET /vms/{uuid}/secure-boot", { uuid: vm.uuid })).missing);
   }),
