@@ -95,7 +95,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   DrainSettings: { purpose: "string?", deadline: "number?", parallel: "number?", pertarget: "number?", bandwidth: "number?", connections: "number?", postcopy: "boolean?", shutdown: "boolean?", force: "boolean?", ignore_memory: "boolean?", copy_disks: "boolean?", reboot: "boolean?" },
   DrainVm: { vm: "string", name: "string", state: "string", host: "string", reason: "string", reason_fields: "MessageFields?", interrupted: "boolean" },
   EditStep: { field: "string", what: "string", when: "string", why: "string?", why_fields: "MessageFields?" },
-  Effect: { change: "string", kind: "string", name: "string", team: "string?", deleted: "boolean?", vms: "EffectVm[]", vmcount: "number" },
+  Effect: { change: "string", kind: "string", name: "string", holder: "string?", team: "string?", deleted: "boolean?", vms: "EffectVm[]", vmcount: "number" },
   EffectVm: { name: "string", uuid: "string?" },
   EmptiedTrash: { emptied: "string[]", left: "EmptiedTrashLeftItem[]" },
   EmptiedTrashLeftItem: { id: "string", reason: "string" },

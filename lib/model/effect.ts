@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The indirect effects of a change: what VMs gain or lose outside their definitions. They are plain data, so
- * that a privacy filter can judge them, and each client puts them into words with {@link effectSentences}.
+ * The indirect effects of a change: what VMs gain or lose outside their definitions, and the rights that
+ * somebody gains. They are plain data, so that a privacy filter can judge them, and each client puts them
+ * into words with {@link effectSentences}.
  */
 import { looseFields } from "../std/fields.ts";
 import { listed } from "../std/listed.ts";
 import { associationsText } from "./association.ts";
+import { rightsSentence } from "./rights_text.ts";
 
 export interface AffectedVm {
   readonly name: string;
@@ -19,6 +21,7 @@ export interface Effect {
    * - `lacks`: no object of this kind is left.
    * - `keeps`: the VM stays on the network `name`, which its new `team` may not use.
    * - `shares`: its new `team` gets its existing backups or snapshots.
+   * - `widens`: the `holder` gains a right of this `kind`. An empty `name` means all, or no limit.
    * - `unknown`: the effects could not be determined.
    */
   readonly change: string;
@@ -26,6 +29,8 @@ export interface Effect {
   /** Empty if the kind has no names, or the user may not know this one. */
   readonly name: string;
   readonly team?: string | undefined;
+  /** `team:NAME`, `token:NAME`, `user:NAME`, `group:NAME` or `remote:NAME`. */
+  readonly holder?: string | undefined;
   /** Set if the VMs lose it because they are deleted. */
   readonly deleted?: boolean | undefined;
   /** The first of the VMs, by name. */
@@ -69,14 +74,23 @@ export function effectOn(vm: AffectedVm, change: string, { kind, name }: Named):
   return { change, kind, name, vms: [vm], vmcount: 1 };
 }
 
+export function widening(holder: string, kind: string, name: string): Effect {
+  return { change: "widens", kind, name, holder, vms: [], vmcount: 0 };
+}
+
+/** Whether an effect lets somebody do more than before. A VM that is created takes nothing from anybody. */
+export function widensRights({ change, kind, vms }: Effect): boolean {
+  return change === "widens" || change === "gains" && kind === "team" && vms.some(({ uuid }) => uuid);
+}
+
 /** Collects effects. Those that only differ in their VMs become one, and a repetition counts once. */
 export class EffectList {
   readonly #entries = new Map<string, { effect: Effect; vms: Map<string, AffectedVm>; unnamed: number }>();
 
   add(effects: Iterable<Effect>): this {
     for (const effect of effects) {
-      const { change, kind, name, team, deleted, vms, vmcount } = effect;
-      const key = [change, kind, name, team, deleted].join("\n");
+      const { change, kind, name, team, holder, deleted, vms, vmcount } = effect;
+      const key = [change, kind, name, team, holder, deleted].join("\n");
       const entry = this.#entries.get(key) ?? { effect, vms: new Map(), unnamed: 0 };
       for (const vm of vms) entry.vms.set(vm.uuid ?? vm.name, vm);
       entry.unnamed = Math.max(entry.unnamed, vmcount - vms.length);
@@ -99,9 +113,10 @@ export class EffectList {
  * team's, also if the user's VM has just lost it, so only the VM's own placement rules keep theirs.
  */
 export function privateEffects(effects: readonly Effect[]): readonly Effect[] {
-  const shown = effects.filter(({ kind, team }) => kind !== "team" && team === undefined).map((effect) =>
-    effect.change === "gains" && effect.kind === "placement-rule" ? effect : { ...effect, name: "" }
-  );
+  const shown = effects.filter(({ kind, team, holder }) => kind !== "team" && (team ?? holder) === undefined)
+    .map((effect) =>
+      effect.change === "gains" && effect.kind === "placement-rule" ? effect : { ...effect, name: "" }
+    );
   return new EffectList().add(shown).items;
 }
 
@@ -109,6 +124,7 @@ export function privateEffects(effects: readonly Effect[]): readonly Effect[] {
 export function parseEffects(json: unknown): readonly Effect[] {
   return looseFields({ json }).list("json").map((fields): Effect => {
     const team = fields.text("team");
+    const holder = fields.text("holder");
     const vms = fields.list("vms").map((vm) => {
       const uuid = vm.text("uuid");
       return { name: vm.text("name") ?? "", ...uuid !== undefined && { uuid } };
@@ -118,6 +134,7 @@ export function parseEffects(json: unknown): readonly Effect[] {
       kind: fields.text("kind") ?? "",
       name: fields.text("name") ?? "",
       ...team !== undefined && { team },
+      ...holder !== undefined && { holder },
       ...fields.raw("deleted") === true && { deleted: true },
       vms,
       vmcount: fields.number("vmcount") ?? vms.length,
@@ -130,14 +147,16 @@ export function effectSentences(effects: readonly Effect[]): readonly string[] {
   const spoken = effects.filter(({ deleted }) => !deleted);
   const groups = Map.groupBy(
     spoken,
-    ({ change, kind, team, vms, vmcount }) => JSON.stringify([change, kind === "team", team, vms, vmcount]),
+    ({ change, kind, team, holder, vms, vmcount }) =>
+      JSON.stringify([change, holder === undefined ? kind === "team" : [holder, kind], team, vms, vmcount]),
   );
   return [...groups.values()].flatMap((group) => group[0] ? sentenceOf(group[0], group) : []);
 }
 
 /** @param group effects with the same change and the same VMs as `first` */
 function sentenceOf(first: Effect, group: readonly Effect[]): string {
-  const { change, kind, team, vmcount } = first;
+  const { change, kind, team, holder = "", vmcount } = first;
+  if (change === "widens") return rightsSentence(holder, kind, group.map(({ name }) => name));
   const vms = vmsText(first);
   const verb = (one: string, many: string): string => vmcount === 1 ? one : many;
   const names = listed(group.map(({ name }) => `"${name}"`));

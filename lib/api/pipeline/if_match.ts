@@ -1,12 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { EditGuard } from "../../model/dry_run.ts";
+import type { Effect } from "../../model/effect.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
 import { type ObjectKind, tagOf } from "../../registry/cluster_objects.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
 import type { Exchange } from "./exchange.ts";
 
-export type GuardedKind = Pick<ObjectKind<unknown>, "name" | "called">;
+export interface GuardedKind extends Pick<ObjectKind<unknown>, "name" | "called"> {
+  /** For objects that grant rights: those that an edit adds. A missing object is undefined. */
+  readonly widenings?: (before: unknown, after: unknown) => readonly Effect[];
+}
 
 /** For the documentation of operations that have an {@link editGuard}. */
 export const IF_MATCH = {

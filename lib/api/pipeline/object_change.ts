@@ -52,15 +52,19 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
       guard.check(await endpoints.onStorage(msg`read ${safe(kind.called)}`, () => current(input)));
     }
     const result = await work(input, mode, nameOf(exchange.principal ?? ANYONE));
-    if (exchange.edit && endpoints.effectsOf) {
+    if (exchange.edit) {
       const { before, after } = exchange.edit;
-      const effects = await endpoints.effectsOf({
+      const effects = await endpoints.effectsOf?.({
         kind: kind.name,
         name: input.uuid || input.name,
         before,
         after,
       });
-      (isDryRun ? predictEffects : reportEffects)(effects);
+      // A header that gets too long loses its last effects.
+      (isDryRun ? predictEffects : reportEffects)([
+        ...kind.widenings?.(before, after) ?? [],
+        ...effects ?? [],
+      ]);
     }
     if (result instanceof Response) return isDryRun ? respondEmpty(204) : result;
     return addWarning(respondEmpty(204), result ?? undefined);

@@ -16,6 +16,8 @@ import {
   stackToJoin,
   type Step,
 } from "./kind.ts";
+import { emptyKeys } from "./empty_keys.ts";
+import { grantsOfToday } from "./scopes.ts";
 import { KIND_SCHEMAS } from "./schema.gen.ts";
 
 /** An object as it was listed for the plan. */
@@ -116,6 +118,7 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
         Object.keys(fields).filter((key) => !keys.includes(key))
           .map((field) => ({ field, message: `is not known${didYouMean(field, keys)}` })),
       );
+      requireNone(emptyKeys(kind, fields));
       const item = name === site.replaced?.name ? undefined : (await all()).get(name);
       const now = item && fieldsOf(item);
       const owner = (await owners()).get(name);
@@ -136,7 +139,7 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
       if (now && changes.length === 0) return { ...common, action: "none", phases: {} };
       const early = needs.filter(({ id }) => isAwaited(site, id)).map(({ field }) => field);
       const today = Object.fromEntries(Object.entries(wanted).filter(([field]) => !early.includes(field)));
-      const request = await api.write(name, today, site, item);
+      const request = await api.write(name, { ...today, ...grantsOfToday(wanted, early, site) }, site, item);
       const run = async (options: ChangeOptions): Promise<Outcome> => {
         // Built again, since new VMs have their UUIDs by now.
         const outcome = await send(

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { NetModel, NetType } from "../../model/enums.ts";
 import { INT32_MAX } from "../../model/limits.ts";
-import { bridgeOf, NETWORK_NAME, NETWORK_NAME_RULE } from "../../model/network.ts";
+import { BRIDGE_PREFIX, bridgeOf, NETWORK_NAME, NETWORK_NAME_RULE } from "../../model/network.ts";
 import { LINK_STATES, type Net } from "../../model/vm.ts";
 import { given as givenOf } from "../../std/given.ts";
 import { readChoice } from "./choices.ts";
@@ -89,6 +89,13 @@ export function readNet(
   const extraIps = table?.get("extra_ips")?.items()?.map((one) => one.text() ?? "") ??
     (stays ? meant?.extra_ips : undefined);
   const firewall = table?.get("firewall")?.items()?.map((group) => group.text() ?? "") ?? meant?.firewall;
+  // That is what remains when the last group is commented out.
+  if (
+    table?.spelling("firewall") && !table.get("firewall") && !firewall?.length &&
+    name?.startsWith(BRIDGE_PREFIX)
+  ) {
+    field.refuse("has the key firewall without a value; write [] for a NIC that is not filtered");
+  }
   const naming = table?.naming ?? field.naming;
   return {
     meant,

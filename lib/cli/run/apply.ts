@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { widensRights } from "../../model/effect.ts";
 import { errorMessage } from "../../model/error.ts";
 import { listed } from "../../std/listed.ts";
 import { declaredIn } from "../apply/declared.ts";
@@ -59,7 +60,12 @@ export async function run(
   const changing = steps.filter(({ action }) => action !== "none");
   const due = changing.filter(({ skipped }) => !skipped);
   const progress = new Map<Planned, Progress>();
-  if (!quiet) showPlan(context, steps);
+  if (!quiet) {
+    showPlan(context, steps);
+    // Other effects follow the run. These can still be stopped.
+    const { effects } = context.printer;
+    effects.show(err, effects.predicted.items.filter(widensRights));
+  }
   try {
     if (input.flag("dry-run")) {
       // Of a skipped VM, even that may be unknown.

@@ -58,7 +58,7 @@ export function scopePushedInto(
 }
 
 /** Whether a scope selects all VMs that another can ever select. */
-function contains(outer: VmScope, inner: VmScope): boolean {
+export function contains(outer: VmScope, inner: VmScope): boolean {
   const { name, custom, hosts } = outer;
   // A pattern that matches the text of another one, stars included, matches all that the other does.
   return (name === undefined || matchesPattern(inner.name ?? "*", name)) &&

@@ -91,6 +91,7 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     ]);
     await team("ops", { name: "mail" });
     assert.deepEqual(await effectsOf("PUT /tokens/ops", { scope: { name: "files" } }), [
+      'token "ops" may change the VMs with name files',
       'team "ops" gains access to VM files',
       'team "ops" loses access to VM mail',
     ]);
@@ -109,9 +110,11 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     });
     const group = (name: string) => ({ role: "operator", scope: { name } });
     assert.deepEqual(await effectsOf("PUT /oidc/groups/dev", group("mail")), [
+      `SSO group "dev" may connect VMs to every bridge, including the hosts' own LAN`,
       'team "group:dev" gains access to VM mail',
     ]);
     assert.deepEqual(await effectsOf("PUT /oidc/groups/dev", group("files")), [
+      'SSO group "dev" may change the VMs with name files',
       'team "group:dev" gains access to VM files',
       'team "group:dev" loses access to VM mail',
     ]);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import { respondJson } from "../../../http/respond.ts";
+import { type Effect, widening } from "../../../model/effect.ts";
 import { allWarnings } from "../../../model/message.ts";
 import { bridgeOf } from "../../../model/network.ts";
 import { NetworkName } from "../../../wire/nics.ts";
@@ -75,6 +76,14 @@ const GroupOptions = z.strictObject({
   tags: FirewallSchema.shape.tags,
 })
   .partial().openapi("FirewallOptions");
+
+/** A user of a network without a prefix is a token or an account. */
+function newUsers(before: unknown, after: unknown): readonly Effect[] {
+  const had = (before as Network | undefined)?.users ?? [];
+  const { name = "", users = [] } = after as Network | undefined ?? {};
+  return users.filter((user) => !had.includes(user))
+    .map((user) => widening(/^(team|group):/.test(user) ? user : `user:${user}`, "network", name));
+}
 
 /** Operations on managed networks and firewall groups. Any host answers. */
 export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrants): void {
@@ -185,7 +194,7 @@ export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrant
   ) {
     routes.addChange({
       id: `Network${id}`,
-      kind: NETWORKS,
+      kind: { ...NETWORKS, widenings: newUsers },
       method,
       path: "/networks/{name}",
       summary: `Create a managed network${rest}`,

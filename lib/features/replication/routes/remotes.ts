@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { addObjectChange } from "../../../api/pipeline/object_change.ts";
+import { ROLES } from "../../../model/access/principal.ts";
+import { type Effect, widening } from "../../../model/effect.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondJson } from "../../../http/respond.ts";
 import * as z from "../../../wire/zod.ts";
@@ -29,7 +31,7 @@ export function addRemoteOperations(
     endpoints.onStorage("use the remotes", async () => await task((await replicator()).administration));
   const changing = {
     ...common,
-    kind: REMOTES,
+    kind: { ...REMOTES, widenings: shareWidenings },
     current: async ({ name }: { readonly name: string }) => await (await replicator()).site.remotes.of(name),
   };
 
@@ -114,4 +116,10 @@ export function addRemoteOperations(
     at: signer,
     catchUp,
   }, ({ name, query }, mode) => administer((remotes) => remotes.delete(name, query.force === "true", mode)));
+}
+
+function shareWidenings(before: unknown, after: unknown): readonly Effect[] {
+  const rankOf = (remote: unknown): number => ROLES.indexOf(Object(remote).share);
+  const { name, share } = Object(after);
+  return rankOf(after) > rankOf(before) ? [widening(`remote:${name}`, "role", share)] : [];
 }

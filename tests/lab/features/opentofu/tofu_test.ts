@@ -137,6 +137,14 @@ test("OpenTofu manages a site", async (t) => {
     assert.equal(await tofu.must("ls .terraform/virtx"), "");
   });
 
+  await step("a plan warns of a widening of rights, and refuses an empty team", async () => {
+    await tofu.write(edited("networks = [virtx_network.lan.name]", ""));
+    assert.match(await tofu.must("tofu plan"), /widens rights[^]*"blue" may connect VMs to every bridge/);
+    await tofu.write(edited("team = virtx_team.blue.name", 'team = ""'));
+    assert.match(await tofu.fails("tofu plan"), /team has no value/);
+    await tofu.write(config);
+  });
+
   await step("a snapshot and another spelling of a size are no drift", async () => {
     await virtx("snapshot create web before");
     await tofu.write(config = edited('"1GiB"', '"1024MiB"'));

@@ -47,6 +47,15 @@ Deno.test("an administrator makes a team, whose members share an ISO and one quo
     await admin.look("teams");
   });
 
+  await step("the form of a team says that a change widens its rights", async () => {
+    await admin.press("Edit blue");
+    await admin.page.getByRole("dialog").getByLabel("Allow every bridge").check();
+    await sees(admin.page, /"blue" may connect VMs to every bridge/);
+    await admin.page.getByRole("list", { name: "Effects" }).scrollIntoViewIfNeeded();
+    await admin.look("team-widening");
+    await button(admin.page, "Cancel").click();
+  });
+
   await step("one uploads an ISO, and the other has it", async () => {
     const { page } = member(0);
     await page.goto("/ui/storage/images");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the plans of all changes share, and the plan of a deletion. */
 import { idOf, type Planned, type Site } from "../../../../cli/apply/kind.ts";
+import { effectSentences, widensRights } from "../../../../model/effect.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { listed } from "../../../../std/listed.ts";
 import { UNKNOWN, type Values } from "../protocol/values.ts";
@@ -65,7 +66,7 @@ export async function requireTarget(type: ResourceType, state: Values, view: Vie
  * @param deletion of the VM that it replaces
  */
 export async function check(
-  { step, site, warnings }: Plan,
+  { step, site, warnings, effects }: Plan,
   session: Session,
   title: string,
   report: Report,
@@ -85,6 +86,8 @@ export async function check(
   if (warnings.length > 0) {
     report.warn(`About ${title}`, [...new Set(warnings)].map(withoutSubject).join("\n"));
   }
+  const rights = effectSentences(effects.items.filter(widensRights));
+  if (rights.length > 0) report.warn(`The change of ${title} widens rights`, rights.join("\n"));
 }
 
 export function addUnchecked(

@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Fields, Kind, Planned, Site, Step } from "../../../../cli/apply/kind.ts";
+import { Cluster } from "../../../../client/cluster.ts";
+import { effectsIn } from "../../../../http/effects.ts";
+import { EffectList } from "../../../../model/effect.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import type { Values } from "../protocol/values.ts";
 import { type Attribute, type Block, marking, output } from "../schema/block.ts";
@@ -31,6 +34,8 @@ export interface Plan {
   readonly step: Planned;
   readonly site: Site;
   readonly warnings: string[];
+  /** Those of its dry runs so far. */
+  readonly effects: EffectList;
 }
 
 /** A kind of `virtx apply` as a type of resource. */
@@ -101,7 +106,16 @@ export class ResourceType {
   ): Promise<Plan> {
     const warnings: string[] = [];
     const input = applyFlags(typeof values.force_after === "string" ? values.force_after : undefined);
-    const own = { ...pending, input, warn: (text: string): void => void warnings.push(text) };
+    const effects = new EffectList();
+    const { cluster: shared } = view.site;
+    const cluster = Object.assign(new Cluster(shared.server), {
+      async dryRun(...request: Parameters<Cluster["dryRun"]>) {
+        const reply = await shared.dryRun(...request);
+        effects.add(effectsIn(reply.headers));
+        return reply;
+      },
+    });
+    const own = { ...pending, cluster, input, warn: (text: string): void => void warnings.push(text) };
     const planner = view.open(this.kind, uuid, own);
     const step = await (fields ? planner.plan(name, fields) : planner.planDeletion(name));
     if (step.skipped !== undefined) throw new VirtxError("host_unavailable", step.skipped);
@@ -109,6 +123,7 @@ export class ResourceType {
       step: { kind: this.kind.name, name, fields: fields ?? {}, ...step, after: [] },
       site: { ...view.site, ...own },
       warnings,
+      effects,
     };
   }
 }
