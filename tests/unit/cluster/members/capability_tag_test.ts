@@ -19,12 +19,12 @@ const KNOWN_TO_0_6 = `
   snapshot_list teams user_data vaults
 `.trim().split(/\s+/);
 
-const hash = (text) => createHash("sha256").update(text).digest("base64url").slice(0, 4);
+const hash = (text: string) => createHash("sha256").update(text).digest("base64url").slice(0, 4);
 
 /** How 0.4 to 0.6 read the tag. */
-function readByOlderHost(tag) {
+function readByOlderHost(tag: string) {
   if (!tag.startsWith(hash(RELEASE))) return undefined;
-  const fields = tag.slice(4).match(/.{4}/g);
+  const fields: string[] = tag.slice(4).match(/.{4}/g) ?? [];
   return KNOWN_TO_0_6.filter((name) => fields.includes(hash(name)));
 }
 
