@@ -12,6 +12,7 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { awaitedLater } from "../std/background.ts";
 import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import { currentUser } from "./current_user.ts";
 import { countsSnapshots, withSnapshotQuotas } from "./disk_quotas.ts";
 import { People } from "./oidc/people.ts";
 import { SharedList, type SharedListOptions } from "./shared_list.ts";
@@ -40,6 +41,8 @@ export interface TokenRequest {
   readonly scope?: VmScope | undefined;
   /** The team whose scope it gets instead. */
   readonly team?: string | undefined;
+  /** See {@link StoredToken}. */
+  readonly visit?: string | undefined;
 }
 
 export interface AccessControlOptions extends SharedListOptions {
@@ -107,7 +110,16 @@ export class AccessControl implements AsyncDisposable {
   /** The list itself, for the parts of it that others look after. */
   get list(): Pick<
     SharedList,
-    "current" | "change" | "refresh" | "watch" | "sync" | "signer" | "isSignedBy"
+    | "current"
+    | "change"
+    | "refresh"
+    | "watch"
+    | "sync"
+    | "signer"
+    | "isSignedBy"
+    | "signedText"
+    | "isOverdue"
+    | "offer"
   > {
     return this.#list;
   }
@@ -129,9 +141,9 @@ export class AccessControl implements AsyncDisposable {
     return this.#clock() < known.expires ? known.user : undefined;
   }
 
-  /** Whether event streams and consoles that were opened with a token stay open. */
-  keepsOpen(text: string): boolean {
-    return this.userOf(text) !== undefined || this.#people.keepsOpen(text);
+  /** Returns a user with the rights that it has now, or undefined if its login has ended. */
+  currentUser(user: User): User | undefined {
+    return currentUser(user, this.#list.current, this.#clock());
   }
 
   /**
@@ -229,11 +241,11 @@ export class AccessControl implements AsyncDisposable {
 
   async #add(
     id: string,
-    { name, role, expires, by, scope, team }: TokenRequest,
+    { name, role, expires, by, scope, team, visit }: TokenRequest,
     proof: Proof,
     mode: Mode | undefined,
   ): Promise<StoredToken> {
-    const grant = { role, ...(scope && { scope }), ...(team && { team }) };
+    const grant = { role, ...(scope && { scope }), ...(team && { team }), ...(visit && { visit }) };
     let token: StoredToken = { id, name, created: this.#clock(), expires, by, ...proof, ...grant };
     const isRival = (other: StoredToken) =>
       other.name === name || (proof.certificate !== undefined && other.certificate === proof.certificate);

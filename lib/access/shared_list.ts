@@ -19,6 +19,7 @@ import { Job, pauseFor } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { AccessDirectory } from "./access_directory.ts";
 import { type AccessList, isForeign, readSignedList, signList } from "./signed_list.ts";
+import { beginAction, confirmRight } from "./waiting_change.ts";
 
 /** How often the list is read. A revocation has to take effect everywhere within 5 s. */
 const READ_MS = 2_500;
@@ -30,6 +31,8 @@ const WRITES_KEPT = 32;
 const CLOSE_MS = 1_000;
 /** For this long after a change, a slower holder may still publish an earlier list. */
 const SETTLE_MS = 30_000;
+/** How late a read may be before other hosts are asked for the list. */
+const OVERDUE_MS = 500;
 const CAUSE = "access list";
 
 export interface SharedListOptions {
@@ -61,7 +64,8 @@ interface Signed {
 /**
  * The list that all hosts read from the shared storage. Whoever can write to the storage can neither forge a
  * list nor bring an earlier one back: each host remembers the latest one. The host uses that one while
- * the storage does not answer, and writes it again if the storage has an earlier one or none.
+ * the storage does not answer, unless a CA holder passes it a later one. It writes the list again if the
+ * storage has an earlier one or none.
  *
  * Only a host with the key of the cluster's authority can change the list.
  */
@@ -74,6 +78,9 @@ export class SharedList implements AsyncDisposable {
   #latest: Signed = { list: { number: 0, tokens: [], revoked: [] }, text: undefined };
   #readAt: number;
   #acceptedAt = -Infinity;
+  /** When the storage last answered, and when another host last passed a list on, by the monotonic clock. */
+  #answeredAt = performance.now();
+  #offeredAt = -Infinity;
   readonly #reads = new Job(() => this.#readOrReport(), {
     pauseMs: () => pauseFor(this.#o.readMs ?? READ_MS),
   });
@@ -116,6 +123,22 @@ export class SharedList implements AsyncDisposable {
     return this.#latest.list;
   }
 
+  /** The current list with its signature, for other hosts. */
+  get signedText(): string | undefined {
+    return this.#latest.text;
+  }
+
+  /** Whether the storage hangs or fails, so that this host may be missing changes. */
+  get isOverdue(): boolean {
+    return performance.now() - this.#answeredAt > (this.#o.readMs ?? READ_MS) + OVERDUE_MS;
+  }
+
+  /** Takes a list from another host, if it is valid and later. A read that hangs holds the lock meanwhile. */
+  async offer(text: string): Promise<void> {
+    this.#offeredAt = performance.now();
+    if (!this.#isClosed) await this.#acceptIfValid(text);
+  }
+
   /** Calls back after each new list, until disposed. */
   watch(changed: () => void): Disposable {
     this.#watchers.add(changed);
@@ -146,6 +169,7 @@ export class SharedList implements AsyncDisposable {
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
         const newest = await this.#catchUp();
         if (this.current.writes?.includes(write)) return;
+        confirmRight();
         const edited = await edit(this.current, await this.#keyFor(this.current));
         if (isDryRun || (edited === this.current && edited.number > 0)) return;
         const number = Math.max(newest, edited.number) + 1;
@@ -156,6 +180,7 @@ export class SharedList implements AsyncDisposable {
         };
         const text = signList(list, credentials.current.cluster, await this.#keyFor(list));
         if (!await this.#directory.add({ number, text })) continue;
+        beginAction();
         await this.#accept({ list, text });
         // The change is decided. If this fails, the next read does it.
         await this.#directory.publish(text).then(() => this.#catchUp()).catch((error) => this.#report(error));
@@ -227,6 +252,7 @@ export class SharedList implements AsyncDisposable {
     try {
       await this.#read();
       this.#readAt = this.#o.clock();
+      this.#answeredAt = performance.now();
       if (this.#latest.text === undefined) await this.#begin();
     } catch (error) {
       this.#isMember = false;
@@ -253,7 +279,10 @@ export class SharedList implements AsyncDisposable {
     const { credentials, health, log } = this.#o;
     if (!this.#isRecovered) await this.#recover();
     if (this.#isShared) await this.#catchUp();
+    const beganAt = performance.now();
     const text = await this.#directory.latest();
+    // This read may have hung since before another host passed a list on, or have come from a cache.
+    if (this.#offeredAt > beganAt - SETTLE_MS && this.#isBefore(text, Infinity)) return text;
     const { text: known, list: { number } } = this.#latest;
     if (text !== known) {
       const flaw = text === undefined ? "it is missing" : await this.#acceptIfValid(text);
@@ -323,6 +352,7 @@ export class SharedList implements AsyncDisposable {
   async #accept(latest: Signed & { readonly text: string }): Promise<void> {
     const { memory, log } = this.#o;
     const { number, tokens, revoked } = latest.list;
+    if (number <= this.current.number) return; // another host has passed a later one on meanwhile
     this.#acceptedAt = performance.now();
     this.#replace(latest);
     log.info("the access list has changed", { number, tokens: tokens.length, revoked: revoked.length });
@@ -359,8 +389,8 @@ export class SharedList implements AsyncDisposable {
     if (isDefect(error)) log.defect("cannot read the access list", error);
     const why = errorMessage(error);
     const seconds = Math.round((clock() - this.#readAt) / 1_000);
-    const reason =
-      `the access list was read ${seconds} s ago, and tokens that were revoked since are still accepted: ${why}`;
+    const risk = "unless a CA holder reports them, tokens that were revoked since are still accepted";
+    const reason = `the access list was read ${seconds} s ago, and ${risk}: ${why}`;
     if (health.report(CAUSE, { code: "access_list_stale", subject: "cluster", reason })) {
       log.warn("cannot read the access list", { reason: why });
     }

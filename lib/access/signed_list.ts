@@ -33,6 +33,8 @@ const Token = z.object({
   expires: Time,
   /** Who made it. */
   by: z.string(),
+  /** For a visitor: how its home names the login that the visit belongs to. */
+  visit: z.string().optional(),
   /** SHA-256 of the token in hexadecimal digits. */
   hash: Sha256,
 });

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash, timingSafeEqual } from "node:crypto";
 import type { User } from "../model/access/principal.ts";
+import { homeOf } from "../model/access/visitor.ts";
 import type { StoredToken } from "./signed_list.ts";
 
 const ID_BYTES = 6;
@@ -44,8 +45,16 @@ export function userNameOf({ id, name, account }: StoredToken): string {
 }
 
 export function toUser(token: StoredToken): User {
-  const { role, scope, team } = token;
-  return { kind: "user", name: userNameOf(token), role, ...(scope && { scope }), ...(team && { team }) };
+  const { id, role, scope, team, account } = token;
+  return {
+    kind: "user",
+    name: userNameOf(token),
+    role,
+    ...scope && { scope },
+    ...team && { team },
+    ...homeOf(token) !== undefined && { isVisitor: true },
+    login: { token: id, ...account && { epoch: account.epoch } },
+  };
 }
 
 function sha256(text: string): Buffer {

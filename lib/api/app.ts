@@ -41,6 +41,7 @@ import { addMappingOperations, type MappingUseCases } from "./routes/mappings.ts
 import { addMigrationOperations } from "./routes/vms/migrations.ts";
 import { Forwarder } from "./pipeline/forwarder.ts";
 import { RequestPipeline } from "./pipeline/request_pipeline.ts";
+import { Rights } from "./pipeline/rights.ts";
 import { Routing } from "./pipeline/routing.ts";
 import { addGuestOperations } from "./routes/vms/guests.ts";
 import { addBatchOperations } from "./routes/vms/batches.ts";
@@ -238,7 +239,7 @@ export function createApp(o: ApiOptions): Api {
     guard,
     privacy: new PrivacyGuard({ inventory, unsure, networks, storage, areHostsCurrent }),
     bodies: new BodyReader(o.bodies),
-    authentication,
+    rights: new Rights(authentication, { hostUuid, inventory }),
     auditing: o.audit?.auditing,
     effectsOf: o.effectsOf,
     storage,
@@ -286,6 +287,7 @@ export function createApp(o: ApiOptions): Api {
     definitionOf,
     peerOf: (host) => cluster?.member(host)?.peer,
     origin: () => o.origin?.() ?? "",
+    sessions,
     loginCode: (token, user) => sessions.link({ token }, user),
     signer: () => o.ca?.signers.any(),
     catchUp: async () => await o.access?.refresh(),

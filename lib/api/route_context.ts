@@ -12,6 +12,7 @@ import type { StoredData } from "../vm/ownership/stored_data.ts";
 import type { ConsoleGateway } from "./console/console_gateway.ts";
 import type { Endpoints } from "./pipeline/endpoints.ts";
 import type { Forwarder } from "./pipeline/forwarder.ts";
+import type { Sessions } from "./pipeline/sessions.ts";
 import type { Tracking } from "./pipeline/tracking.ts";
 import type { SchedulingUseCases } from "./routes/placement.ts";
 import type { Batches } from "./batches/batches.ts";
@@ -48,6 +49,8 @@ export interface RouteContext {
   readonly peerOf: (host: string) => Peer | undefined;
   /** Where browsers reach this host, or empty. */
   readonly origin: () => string;
+  /** The sessions of browsers at this host. */
+  readonly sessions: Pick<Sessions, "peek">;
   /** Makes the code of a login link that works once, at this host. */
   readonly loginCode: (token: string, user: string) => { readonly code: string; readonly expires: number };
   /** A host that holds the CA, and so can change secrets. */

@@ -9,12 +9,12 @@ import { Signers } from "../cluster/signers.ts";
 import { logFailure } from "../diagnostics/defect.ts";
 import { msg } from "../model/message.ts";
 import { errorDetail } from "../model/error.ts";
-import { requestCaKey } from "../peers/http_renewal.ts";
+import { requestAccessList, requestCaKey } from "../peers/http_renewal.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { IssuedCertificates } from "../pki/issued_certificates.ts";
 import { delay } from "../std/delay.ts";
-import { Job } from "../std/regularly.ts";
+import { Job, regularly } from "../std/regularly.ts";
 import { CA_PROBLEMS } from "../wire/ca.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -24,6 +24,8 @@ import type { StartContext } from "./start_context.ts";
 const REVIEW_MS = 5_000;
 /** A restart of the only holder is no problem, and neither is a key that takes a few attempts to arrive. */
 const GRACE_MS = 25_000, GRACE_FAILURES = 4;
+/** How often a host whose storage hangs asks for the access list. A revocation has to arrive within 5 s. */
+const LIST_MS = 1_000;
 const KEY_CAUSE = "CA key";
 
 /** The cluster CA on a secured host, holder or not. */
@@ -126,10 +128,33 @@ export function openCa(
         onFailure: (error) => logFailure(log, "debug", "cannot review the CA holders", error),
       }),
     );
+    held.use(
+      regularly(
+        LIST_MS,
+        fetchListIfOverdue,
+        (error) => logFailure(log, "debug", "cannot get the access list", error),
+      ),
+    );
     held.use(access.list.watch(() => keys.run()));
     held.use(credentials.watch(() => keys.run()));
     keys.run();
     return held;
+  }
+
+  /** Only a holder whose storage works can have changed the list, and it reads the changes of the others. */
+  async function fetchListIfOverdue(): Promise<void> {
+    const { list } = access;
+    if (!list.isOverdue) return;
+    // Nobody may have noticed yet that a holder's storage hangs too, so all are asked.
+    const healthy = signers.others.filter(({ uuid }) => !signers.isImpaired(uuid));
+    await Promise.all(healthy.map(async (peer) => {
+      const text = await requestAccessList(peers, peer, list.current.number);
+      if (text !== undefined) await list.offer(text);
+    }));
+  }
+
+  function listAfter(number: number): string | undefined {
+    return access.list.current.number > number ? access.list.signedText : undefined;
   }
 
   async function revoked(): ReturnType<Ca["revoked"]> {
@@ -139,7 +164,7 @@ export function openCa(
     );
   }
 
-  return { authority, holders, signers, status, revoked, announce, keep };
+  return { authority, holders, signers, status, revoked, listAfter, announce, keep };
 }
 
 /**

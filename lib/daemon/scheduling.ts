@@ -9,6 +9,7 @@ import { faultOf } from "../scheduler/reboot/status.ts";
 import { regularly } from "../std/regularly.ts";
 import type { Scheduler } from "../scheduler/scheduler.ts";
 import { inBackground } from "../std/background.ts";
+import type { Access } from "./access.ts";
 import { askedHosts } from "./asked_hosts.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
@@ -33,7 +34,7 @@ export interface Scheduling {
 export function openScheduling(
   held: AsyncDisposableStack,
   { config, directories, clock, log, health, timeScale }: StartContext,
-  parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
+  parts: LocalHost & OtherHosts & SharedStorage & VmManagement & Pick<Access, "access">,
 ): Scheduling {
   const { hostUuid, files, storage, objects: { rollingReboot } } = parts;
   const drainPath = directories.stateFile(hostUuid, "drain");
@@ -52,6 +53,7 @@ export function openScheduling(
           await task();
         }),
       rollingReboot,
+      currentUser: (user) => parts.access ? parts.access.currentUser(user) : user,
       drainPath,
       bootMarkPath: `${directories.run}/${hostUuid}.reboot`,
       clock,

@@ -41,6 +41,8 @@ export const HEADERS = {
   identities: "x-virtx-identities",
   /** On a forwarded request: the role and the name of its user. See lib/wire/principal.ts. */
   principal: "x-virtx-principal",
+  /** On a forwarded request: where the rights of that user come from. */
+  login: "x-virtx-login",
   /** On a forwarded request: its user's token has a limit of vCPUs or memory. */
   quota: "x-virtx-quota",
   /** On a forwarded request for a backup: the MiB that are left of its user's disk quota. */

@@ -452,15 +452,15 @@ export const PROBLEM_CODES = {
     "No backups arrive in the vault",
     msg`Check the source and its backup jobs, then run [virtx vault pull]`,
   ],
-  visitor_credentials: [
-    "warning",
-    "Visitors have left credentials",
-    msg`Remove those that you do not know with [virtx token revoke] or [virtx user delete], and replace the others`,
-  ],
   vault_vm_silent: [
     "warning",
     "Backups of a VM no longer arrive in the vault",
     msg`Check its backup job at the source. If it needs no more backups, run [virtx vault accept]`,
+  ],
+  visitor_credentials: [
+    "warning",
+    "Visitors have left credentials",
+    msg`Remove the tokens and accounts that you do not know, and replace the others`,
   ],
   vm_at_both_sites: [
     "critical",

@@ -10,7 +10,14 @@ import type { Issued } from "../pki/issued_certificates.ts";
 import { lateRenewal, type ProvenRequest } from "../pki/proven_request.ts";
 import type { RevocationLists } from "../pki/authority.ts";
 import type { HostCertificates } from "../pki/signer.ts";
-import { CA_KEY_PATH, CA_SERIALS_PATH, CaKeySchema, RevokedSerialsSchema } from "../wire/ca.ts";
+import {
+  ACCESS_LIST_PATH,
+  CA_KEY_PATH,
+  CA_SERIALS_PATH,
+  CaKeySchema,
+  RevokedSerialsSchema,
+  SignedAccessListSchema,
+} from "../wire/ca.ts";
 import { parse } from "../wire/check.ts";
 import {
   CERTIFICATES_PATH,
@@ -26,6 +33,8 @@ import { CERTIFICATE_MS, postPublic } from "./public_request.ts";
 
 /** A holder that hangs must not delay a revocation for long. */
 const SERIALS_MS = 2_000;
+/** The longest access list, which has the cluster's secrets too. */
+const ACCESS_LIST_MAX_BYTES = 16 * 1024 * 1024;
 /** The other host asks for certificates, and then has libvirt use them. */
 const ADOPTION_MS = 120_000;
 
@@ -133,4 +142,15 @@ async function tryEach(
     }
   }
   throw failure ?? new VirtxError("unavailable", NO_HOLDER);
+}
+
+/** Asks a holder for the signed access list. Undefined if it has none with a higher number. */
+export async function requestAccessList(
+  client: PeerClient,
+  peer: Peer,
+  after: number,
+): Promise<string | undefined> {
+  const request = { method: "GET", path: `${ACCESS_LIST_PATH}?after=${after}`, timeoutMs: SERIALS_MS };
+  const answer = await client.askJson(peer, request, ACCESS_LIST_MAX_BYTES);
+  return parse(SignedAccessListSchema, answer, "the access list").text;
 }

@@ -5,6 +5,7 @@ import type { RollingRebootRecords } from "../registry/rolling_reboot.ts";
 import { delay } from "../std/delay.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import { newArchitecture } from "./new_architecture.ts";
+import type { User } from "../model/access/principal.ts";
 import { Advisor } from "./advisor.ts";
 import { ClusterFacts, type ClusterFactsOptions } from "./cluster_facts.ts";
 import { DrainFile } from "./drain/drain_file.ts";
@@ -23,6 +24,8 @@ export type SchedulerOptions = OwnSurveyOptions & Omit<ClusterFactsOptions, "own
   readonly storage: Pick<Storage, "contents">;
   readonly hostSettings: HostSettingsRecords;
   readonly rollingReboot: RollingRebootRecords;
+  /** Returns a user with the rights that it has now, or undefined if its login has ended. */
+  readonly currentUser: (user: User) => User | undefined;
   /** Runs a task on the shared storage, and fails instead of hanging with it. */
   readonly onStorage: (what: string, task: () => Promise<void>) => Promise<void>;
   /** The file of the last drain, and one that the next boot removes. */
@@ -51,6 +54,7 @@ export class Scheduler implements Disposable {
     this.#host = thisHost(options);
     this.reboots = new RollingReboots({
       records: options.rollingReboot,
+      currentUser: options.currentUser,
       hosts: rebootedHosts({
         ...options,
         self: this.#host.uuid,

@@ -74,3 +74,14 @@ export const RevokedSerialsSchema = z.object({
 
 export const CA_KEY_PATH = "/cluster/ca/key";
 export const CA_SERIALS_PATH = "/cluster/ca/revoked";
+export const ACCESS_LIST_PATH = "/cluster/access-list";
+
+export const AccessListQuerySchema = z.strictObject({
+  after: z.string().regex(/^\d{1,15}$/).optional().openapi({
+    description: "The number of the list that the asking host has",
+  }),
+});
+
+export const SignedAccessListSchema = z.object({
+  text: text("The list with the CA's signature. Missing if it is no later one").optional(),
+}).openapi("SignedAccessList");

@@ -9,7 +9,7 @@ import { RateLimit } from "../../std/rate_limit.ts";
 import { tokensIn } from "./bearer.ts";
 import type { CodeFlow, Credential } from "./code_flow.ts";
 import { IssuerKeys } from "./issuer_keys.ts";
-import { personIn } from "./person.ts";
+import { hasSecondFactor, methodsIn, personIn } from "./person.ts";
 
 /** Signatures by keys that only the issuer has, whatever a token says (RFC 8725 §3.1). */
 const ALGORITHMS = [
@@ -37,9 +37,8 @@ interface Issuer {
 
 interface KnownPerson {
   readonly user: User;
-  /** When the token ends, and what was opened with it: UTC milliseconds. */
+  /** When the token ends: UTC milliseconds. */
   readonly expires: number;
-  readonly closes: number;
 }
 
 /**
@@ -87,15 +86,6 @@ export class People implements Disposable {
   userOf(token: string): User | undefined {
     const known = this.#known.get(token);
     return known !== undefined && this.#clock() < known.expires ? known.user : undefined;
-  }
-
-  /**
-   * Whether what was opened with a token stays open. ID tokens often end after minutes, while somebody still
-   * uses a console.
-   */
-  keepsOpen(token: string): boolean {
-    const known = this.#known.get(token);
-    return known !== undefined && this.#clock() < known.closes;
   }
 
   /** How browsers log in. Undefined if there is no issuer. */
@@ -164,14 +154,13 @@ export class People implements Disposable {
     const { aud, azp = [aud].flat().join(), exp = 0, iat = 0 } = claims;
     if (azp !== settings.client) throw new VirtxError("denied", "it was made for another client");
     if (!ID_TOKEN.test(protectedHeader.typ ?? "JWT")) throw new VirtxError("denied", "it is not an ID token");
-    const methods = [claims.amr, claims.acr].flat();
-    if (secondFactor.length > 0 && !secondFactor.some((value) => methods.includes(value))) {
+    if (!hasSecondFactor(methodsIn(claims), secondFactor)) {
       throw new VirtxError("denied", `neither its amr nor its acr has ${secondFactor.join(" or ")}`);
     }
     const closes = (iat + LIFE_S) * 1_000;
-    const times = { expires: Math.min(exp * 1_000, closes), closes };
+    const expires = Math.min(exp * 1_000, closes);
     if (accessToken === undefined || claims[settings.claim] !== undefined) {
-      return { user: personIn(claims, settings), ...times };
+      return { user: personIn(claims, settings, closes), expires };
     }
     // The same user's access token for another client could bring that client's roles.
     if (claims.at_hash !== hashOfAccessToken(accessToken, protectedHeader.alg)) {
@@ -179,7 +168,7 @@ export class People implements Disposable {
       throw new VirtxError("denied", why);
     }
     const info = await (await this.#flowOf(issuer)).userInfo(accessToken, claims.sub ?? "");
-    return { user: personIn({ ...claims, ...info }, settings), ...times };
+    return { user: personIn({ ...claims, ...info }, settings, closes), expires };
   }
 }
 

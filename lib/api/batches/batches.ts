@@ -18,7 +18,7 @@ import type { Batch, BatchItem, BatchMode, BatchResult, BatchStatus } from "../s
 import { toOperationJson } from "../schema/operation_json.ts";
 import { BatchRun } from "./batch_run.ts";
 import { type BatchPlan, Ledger, type LedgerEntry } from "./ledger.ts";
-import { currentPrincipal, lostAccess, type Requester, requesterOf } from "./requester.ts";
+import { currentPrincipal, lostAccess, type Requester, requesterOf, withoutLogin } from "./requester.ts";
 import { BatchRequests, type SendRequest } from "./requests.ts";
 import { WAIT_IF_BUSY } from "../../http/headers.ts";
 import { currentRequest } from "../../vm/local/patience.ts";
@@ -35,7 +35,7 @@ const ENDED_MAX = 32;
 export interface BatchesOptions {
   readonly operations: Operations;
   readonly inventory: Inventory;
-  readonly access: Pick<AccessControl, "tokens" | "refresh"> | undefined;
+  readonly access: Pick<AccessControl, "tokens" | "currentUser" | "refresh"> | undefined;
   /** The whole pipeline, so that each request is authorized, limited, audited and forwarded as usual. */
   readonly send: (request: Request, connection: Connection) => Response | Promise<Response>;
   readonly isReady: () => boolean;
@@ -256,14 +256,17 @@ export class Batches {
   #sender(requester: Requester): SendRequest {
     const { access, send } = this.#o;
     return (request) => {
-      const principal = currentPrincipal(requester, access);
+      // What has begun is followed to its end, even if its user's login has ended since.
+      const principal = currentPrincipal(requester, access) ??
+        (request.method === "GET" ? withoutLogin(requester) : undefined);
       if (requester.waitsIfBusy) request.headers.append("prefer", WAIT_IF_BUSY);
       return send(request, { loopback: false, principal, client: () => requester.client });
     };
   }
 
-  #vm({ principal }: Requester, uuid: string): VmEntry | undefined {
-    const { inventory } = this.#o;
+  #vm(requester: Requester, uuid: string): VmEntry | undefined {
+    const { inventory, access } = this.#o;
+    const principal = currentPrincipal(requester, access) ?? requester.principal;
     return TeamView.of(principal, inventory)?.hasVm(uuid) === false ? undefined : inventory.vm(uuid);
   }
 }

@@ -1,16 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AccessControl } from "../../access/access_control.ts";
-import { userNameOf } from "../../access/token.ts";
-import { LOCAL_USER, type Principal } from "../../model/access/principal.ts";
+import { toUser } from "../../access/token.ts";
+import { LOCAL_USER, type Principal, withoutSession } from "../../model/access/principal.ts";
 
-type Tokens = Pick<AccessControl, "tokens"> | undefined;
+type Access = Pick<AccessControl, "tokens" | "currentUser"> | undefined;
 
 /** Who has sent a batch. It is kept in the checkpoint, so it holds no secret. */
 export interface Requester {
   readonly principal: Principal | undefined;
   readonly client: string | undefined;
   readonly isLocal: boolean;
-  /** Another token can get the same name. */
+  /** What releases up to 0.6 have in the place of the principal's login. */
   readonly tokenId: string | undefined;
   /** See Preference. */
   readonly waitsIfBusy?: boolean | undefined;
@@ -18,30 +18,40 @@ export interface Requester {
 
 export function requesterOf(
   { principal, client }: Pick<Requester, "principal" | "client">,
-  access: Tokens,
+  access: Access,
 ): Requester {
-  const isLocal = principal === LOCAL_USER;
-  const name = principal?.kind === "user" && !isLocal ? principal.name : undefined;
-  const tokenId = access?.tokens.find((token) => userNameOf(token) === name)?.id;
-  return { principal, client, isLocal, tokenId };
+  if (principal?.kind !== "user" || principal === LOCAL_USER) {
+    return { principal, client, isLocal: principal === LOCAL_USER, tokenId: undefined };
+  }
+  // A host up to 0.6 forwards only the name.
+  const login = principal.login ??
+    access?.tokens.map(toUser).find(({ name }) => name === principal.name)?.login;
+  return {
+    principal: withoutSession({ ...principal, login }),
+    client,
+    isLocal: false,
+    tokenId: login?.token,
+  };
 }
 
 /** Why nothing more may begin in the requester's name, or undefined. */
-export function lostAccess(
-  { isLocal, tokenId }: Requester,
-  access: Tokens,
-  isResumed: boolean,
-): string | undefined {
-  if (tokenId !== undefined) {
-    return access?.tokens.some(({ id }) => id === tokenId) ? undefined : "the token is no longer valid";
+export function lostAccess(requester: Requester, access: Access, isResumed: boolean): string | undefined {
+  const { principal, isLocal, tokenId } = requester;
+  if (tokenId !== undefined || principal?.kind === "user" && principal.login) {
+    return currentPrincipal(requester, access) ? undefined : "the token is no longer valid";
   }
   return isResumed && access && !isLocal ? "virtxd restarted, and cannot check the login again" : undefined;
 }
 
-/** The requester with the scope and quota that its token has now. */
-export function currentPrincipal({ principal, tokenId }: Requester, access: Tokens): Principal | undefined {
-  const token = access?.tokens.find(({ id }) => id === tokenId);
-  return token && principal?.kind === "user"
-    ? { ...principal, role: token.role, scope: token.scope, team: token.team }
-    : principal;
+/** The requester with the rights that it has now. Undefined if its login has ended. */
+export function currentPrincipal({ principal, tokenId }: Requester, access: Access): Principal | undefined {
+  if (principal?.kind !== "user" || access === undefined) return principal;
+  if (principal.login || tokenId === undefined) return access.currentUser(principal);
+  const token = access.tokens.find(({ id }) => id === tokenId);
+  return token && toUser(token);
+}
+
+/** The requester with the rights that it had at first, which no host checks again. */
+export function withoutLogin({ principal }: Requester): Principal | undefined {
+  return principal?.kind === "user" ? { ...principal, login: undefined } : principal;
 }

@@ -1,12 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
-import { type Principal, privateScope, visibleHosts } from "../../model/access/principal.ts";
+import {
+  type Principal,
+  privateScope,
+  seesAllOf,
+  type User,
+  visibleHosts,
+} from "../../model/access/principal.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
 import type { MessageContext } from "../privacy/message_filter.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { MemberOf } from "../lists/list_items.ts";
+import type { OpenStream } from "../pipeline/exchange.ts";
 import type { ApiPorts } from "../pipeline/feature_ports.ts";
 import { PrivateEvents } from "./private_events.ts";
 import { EventLog } from "./event_log.ts";
@@ -48,7 +55,12 @@ type RelayMaker = (listener: RelayListener) => Pick<OperationRelay, "ready"> & D
 interface Stream {
   readonly filter: EventFilter;
   /** Each hides some events. Empty if the client may see all. */
-  readonly views: readonly (PrivateEvents | VisibleEvents)[];
+  views: readonly (PrivateEvents | VisibleEvents)[];
+  /** The user for whom they were made. */
+  principal: Principal | undefined;
+  /** Whether the client may see more than when it read the lists. */
+  isResyncDue: boolean;
+  readonly onEnd: () => void;
   /** The client's address, or undefined on the unix socket. */
   readonly client: string | undefined;
   sent: number;
@@ -126,25 +138,24 @@ export class EventFeed implements Disposable {
    * be missed.
    * @param o.client its address, or undefined on the unix socket
    * @param o.principal its scope decides what the client sees
+   * @param o.onOpen gets the means to keep the stream in line with that user's rights
    * @throws VirtxError overloaded; shutting_down
    */
   async open(
     filter: EventFilter,
     lastEventId: string | null,
-    { client, principal }: {
+    { client, principal, onOpen }: {
       readonly client?: string | undefined;
       readonly principal?: Principal | undefined;
+      readonly onOpen?: (stream: OpenStream) => void;
     },
   ): Promise<ReadableStream<Uint8Array>> {
     const since = wantsRelayed(filter) && !this.#ended ? await this.#relay?.keep() : undefined;
     this.#requireRoom(client);
     const { last } = this.#log;
     const hosts = visibleHosts(principal);
-    const isPrivate = principal?.kind === "user" && privateScope(principal) !== undefined;
-    const views = [
-      ...isPrivate ? [new PrivateEvents(principal, this.#inventory, this.#messageContext)] : [],
-      ...hosts ? [new VisibleEvents(hosts, this.#inventory)] : [],
-    ];
+    const isPrivate = privateScope(principal) !== undefined;
+    const views = this.#viewsFor(principal);
     let from: number | undefined = last;
     // Which VMs a client had seen that may not see all is not known any more.
     if (lastEventId !== null) {
@@ -157,6 +168,7 @@ export class EventFeed implements Disposable {
       )
       : this.#mark(from);
     const encoder = new TextEncoder();
+    const { promise: ended, resolve: onEnd } = Promise.withResolvers<void>();
     let stream: Stream;
     return new ReadableStream<Uint8Array>({
       start: (controller) => {
@@ -167,6 +179,9 @@ export class EventFeed implements Disposable {
         stream = {
           filter,
           views,
+          principal,
+          isResyncDue: false,
+          onEnd,
           client,
           sent: from ?? last,
           isReading: false,
@@ -174,6 +189,7 @@ export class EventFeed implements Disposable {
           close,
         };
         this.#add(stream);
+        onOpen?.({ follow: (user) => this.#follow(stream, user), ended });
         controller.enqueue(encoder.encode(start));
       },
       pull: async (controller) => {
@@ -185,6 +201,26 @@ export class EventFeed implements Disposable {
       },
       cancel: () => this.#remove(stream),
     }, { highWaterMark: 0 });
+  }
+
+  #viewsFor(principal: Principal | undefined): Stream["views"] {
+    const hosts = visibleHosts(principal);
+    const isPrivate = principal?.kind === "user" && privateScope(principal) !== undefined;
+    return [
+      ...isPrivate ? [new PrivateEvents(principal, this.#inventory, this.#messageContext)] : [],
+      ...hosts ? [new VisibleEvents(hosts, this.#inventory)] : [],
+    ];
+  }
+
+  /** A stream has to end if its user may see less. One that may see more goes on with a `resync`. */
+  #follow(stream: Stream, user: User): boolean {
+    if (!seesAllOf(user, stream.principal)) return false;
+    if (seesAllOf(stream.principal, user)) return true;
+    stream.principal = user;
+    stream.views = this.#viewsFor(user);
+    stream.isResyncDue = true;
+    this.#wake();
+    return true;
   }
 
   #requireRoom(client: string | undefined): void {
@@ -243,9 +279,11 @@ export class EventFeed implements Disposable {
 
   #take(stream: Stream): string {
     const log = this.#log;
-    if (log.isLost(stream.sent)) {
+    if (log.isLost(stream.sent) || stream.isResyncDue) {
+      const why = stream.isResyncDue ? "your scope has changed" : "there were too many at once";
       stream.sent = log.last;
-      return this.#resync("there were too many at once");
+      stream.isResyncDue = false;
+      return this.#resync(why);
     }
     let text = "";
     while (stream.sent < log.last && text.length < CHUNK_LENGTH) {
@@ -282,6 +320,7 @@ export class EventFeed implements Disposable {
 
   #remove(stream: Stream): void {
     this.#streams.delete(stream);
+    stream.onEnd();
     if (!this.#ended) this.#relay?.linger();
     if (this.#streams.size > 0) return;
     this.#heartbeat?.[Symbol.dispose]();

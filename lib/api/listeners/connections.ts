@@ -63,8 +63,8 @@ class Watched {
   open = 0;
   /** When it is closed in any case. */
   endMs = Infinity;
-  /** By the tokens of open requests. It is closed as soon as one of these does not hold. */
-  readonly conditions = new Map<string, () => boolean>();
+  /** One for each open stream. It is closed as soon as one of these does not hold. */
+  readonly conditions = new Set<() => boolean>();
   /** A number that changes while the client reads. */
   taken = 0;
   progressMs: number;
@@ -123,8 +123,9 @@ class WatchedTcp extends Watched implements RequestsOfConnection {
     if (this.peer !== undefined) this.keeper.sockets.hangUp(this.fd, this.peer);
   }
 
-  hangUpUnless(token: string, isValid: () => boolean): void {
-    this.conditions.set(token, isValid);
+  hangUpUnless(holds: () => boolean): Disposable {
+    this.conditions.add(holds);
+    return { [Symbol.dispose]: () => void this.conditions.delete(holds) };
   }
 
   receivedBytes(): number | undefined {
@@ -438,7 +439,7 @@ export class ConnectionKeeper implements Disposable {
     const { headerMs, idleMs, stallMs } = this.limits;
     const now = this.#now;
     if (now >= watched.endMs) return "its request was given up";
-    if (watched.conditions.values().some((holds) => !holds())) return "its credentials are no longer valid";
+    if (watched.conditions.values().some((holds) => !holds())) return "its user has lost the right to it";
     if (watched.isBusy) {
       const unsent = watched.fd < 0 ? 0 : this.#sockets.unsent(watched.fd);
       // For a unix socket only the amount of unsent data is known. It changes while the client reads.
@@ -539,8 +540,8 @@ class UnixRequest implements RequestsOfConnection {
     // its connection is unknown
   }
 
-  hangUpUnless(): void {
-    // users of the socket need no credentials that could become invalid
+  hangUpUnless(): Disposable {
+    return new DisposableStack(); // users of the socket need no credentials that could become invalid
   }
 
   /** Its connection is unknown, so others that were used within the same second have to end as well. */

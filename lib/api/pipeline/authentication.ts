@@ -2,16 +2,17 @@
 import type { People } from "../../access/oidc/people.ts";
 import { HEADERS } from "../../http/headers.ts";
 import type { User } from "../../model/access/principal.ts";
-import { parseUser } from "../../wire/principal.ts";
-import type { Connection, Sender } from "./exchange.ts";
+import { parseLogin, parseUser, scopeDigest } from "../../wire/principal.ts";
+import type { Connection, Exchange, Sender } from "./exchange.ts";
 import { cookieIn, type Sessions } from "./sessions.ts";
 
 /** Knows the tokens of the cluster. */
 export interface TokenVerifier {
   /** Returns the user of a token, or undefined if the token is unknown, expired or revoked. */
   userOf(token: string): User | undefined;
-  /** Whether what was opened with a token, which was valid then, stays open. */
-  keepsOpen(token: string): boolean;
+  /** Returns a user with the rights that it has now, or undefined if its login has ended. */
+  currentUser(user: User): User | undefined;
+  readonly list: { readonly current: { readonly number: number } };
   /** Finds out whether another host has just made an unknown token. Undefined if there is no need to wait. */
   learn(token: string): Promise<void> | undefined;
   /** Returns the user of the client certificate with this fingerprint, or undefined if there is none now. */
@@ -26,7 +27,8 @@ const BEARER = /^bearer +([!-~]+)$/i;
 
 /**
  * Finds out who sends a request: by its connection, by the bearer token in its header, by the cookie of a
- * session, or by the client's certificate. Another host may name the user for whom it forwards a request.
+ * session, or by the client's certificate. Another host may name the user for whom it forwards a request,
+ * whose login is then checked here as well.
  */
 export class Authentication {
   readonly #tokens: TokenVerifier | undefined;
@@ -39,10 +41,13 @@ export class Authentication {
   }
 
   /**
-   * For a request whose sender {@link identify} does not know. Returns what to wait for before it is asked
-   * again, or undefined if that is of no use.
+   * Returns what to wait for before {@link identify} is asked again, or undefined if that is of no use. It
+   * may help if the sender is unknown, or if the forwarding host has a newer list.
    */
-  learn(request: Request, connection: Connection): Promise<void> | undefined {
+  learn(request: Request, connection: Connection, sender: Sender): Promise<void> | undefined {
+    const { principal, forwarded, listNumber = 0 } = sender;
+    if (forwarded) return listNumber < forwarded.list ? this.#tokens?.learnHolders() : undefined;
+    if (principal !== undefined) return undefined;
     if (certificateFor(request, connection) !== undefined) return this.#tokens?.learnHolders();
     const token = this.#tokenOf(request), cookie = cookieIn(request), tokens = this.#tokens;
     if (token === undefined || tokens === undefined) return undefined;
@@ -54,36 +59,54 @@ export class Authentication {
 
   identify(request: Request, connection: Connection): Sender {
     const { principal } = connection;
-    if (principal === undefined) return { principal: this.#userOf(request, connection), fromHost: false };
-    if (principal.kind === "user") return { principal, fromHost: this.#tokens === undefined };
+    const listNumber = this.#tokens?.list.current.number;
+    if (principal === undefined) {
+      return { principal: this.#userOf(request, connection), fromHost: false, listNumber };
+    }
+    if (principal.kind === "user") return { principal, fromHost: this.#tokens === undefined, listNumber };
     const user = request.headers.get(HEADERS.principal);
-    return { principal: user === null ? principal : parseUser(user), fromHost: true };
+    if (user === null) return { principal, fromHost: true };
+    return { ...this.#forwardedSender(parseUser(user), request.headers.get(HEADERS.login)), listNumber };
+  }
+
+  #forwardedSender(named: User | undefined, header: string | null): Sender {
+    if (named === undefined || header === null) return { principal: named, fromHost: true };
+    const forwarded = parseLogin(header);
+    const user = forwarded && this.current({ ...named, login: forwarded.login }, forwarded.list);
+    // The forwarding host has enforced the scope and counted the quota, unless it knew another scope.
+    const isConfined = user?.scope !== undefined && scopeDigest(user.scope) === forwarded?.scope;
+    const principal = isConfined ? { ...user, scope: undefined, team: undefined, group: undefined } : user;
+    return { principal, fromHost: true, forwarded };
   }
 
   /**
-   * Closes the connection of an open request when its token is no longer valid. For answers without an end.
+   * Returns a user with the rights that it has now, or undefined if its login has ended.
+   * @param checkedBy the number of the list by which another host has checked it. The newer list decides
    */
-  hangUpIfRevoked(request: Request, connection: Connection): void {
-    const { principal, held } = connection;
-    if (principal !== undefined) return;
-    const certificate = certificateFor(request, connection);
-    if (certificate !== undefined) {
-      // The certificate may be registered again at once, with fewer rights.
-      const holder = () => JSON.stringify(this.#tokens?.holderOf(certificate) ?? null);
-      const opener = holder();
-      return held?.hangUpUnless(certificate + opener, () => opener !== "null" && holder() === opener);
-    }
+  current(user: User, checkedBy = 0): User | undefined {
+    const tokens = this.#tokens;
+    return tokens === undefined || tokens.list.current.number < checkedBy ? user : tokens.currentUser(user);
+  }
+
+  /** Returns a function that tells who the user of a stream is now, or undefined if its login has ended. */
+  follow(
+    opener: User,
+    { request, forwarded }: Pick<Exchange, "request" | "forwarded">,
+  ): () => User | undefined {
     // Headers are not available after an upgrade to a WebSocket.
-    const [token, cookie] = [tokenIn(request.headers), cookieIn(request)];
-    // A user of the identity provider can get fewer rights, and keep the token or the session.
-    const opener = JSON.stringify(this.#userOf(request, connection));
-    const keepsOpen = (token: string | undefined) =>
-      token !== undefined && !!this.#tokens?.keepsOpen(token) &&
-      (JSON.stringify(this.#tokens.userOf(token)) ?? opener) === opener;
-    if (token !== undefined) held?.hangUpUnless(token + opener, () => keepsOpen(token));
-    if (cookie !== undefined) {
-      held?.hangUpUnless(cookie + opener, () => keepsOpen(this.#sessions?.tokenOf(cookie)));
-    }
+    const cookie = cookieIn(request);
+    const bearer = tokenIn(request.headers);
+    const presented = (): string | undefined =>
+      cookie === undefined ? bearer : this.#sessions?.tokenOf(cookie);
+    let last = { user: opener, token: presented() };
+    if (forwarded || last.token === undefined) return () => this.current(opener, forwarded?.list);
+    return () => {
+      const token = presented();
+      const user = token === undefined ? undefined : this.#tokens?.userOf(token);
+      if (user !== undefined) last = { user, token };
+      // ID tokens often expire after minutes, while somebody still uses a console.
+      return user ?? (last.user.login?.sso && token === last.token ? this.current(last.user) : undefined);
+    };
   }
 
   #userOf(request: Request, connection: Connection): User | undefined {

@@ -11,7 +11,6 @@ import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import { UUID_PATTERN } from "../../wire/fields.ts";
 import type { PrivacyGuard } from "./privacy_guard.ts";
 import type { Auditing } from "./auditing.ts";
-import type { Authentication } from "./authentication.ts";
 import { authorize } from "./authorization.ts";
 import { describeOperation } from "./describe.ts";
 import { withEffects } from "./effects.ts";
@@ -22,6 +21,7 @@ import { KnownPaths } from "./known_paths.ts";
 import { onStorage } from "./on_storage.ts";
 import type { Access, Input, Operation, OperationHandler } from "./operation.ts";
 import { NO_QUERY } from "./query.ts";
+import type { Rights } from "./rights.ts";
 import type { Routing } from "./routing.ts";
 import { serveOperation } from "./serve_operation.ts";
 import type { TokenGuard } from "./token_guard.ts";
@@ -58,7 +58,7 @@ export class Endpoints {
   readonly #guard: TokenGuard;
   readonly #privacy: PrivacyGuard;
   readonly #bodies: BodyReader;
-  readonly #authentication: Authentication;
+  readonly #rights: Rights;
   readonly #auditing: Auditing | undefined;
   readonly #storage: Responsive;
 
@@ -69,7 +69,7 @@ export class Endpoints {
       readonly guard: TokenGuard;
       readonly privacy: PrivacyGuard;
       readonly bodies: BodyReader;
-      readonly authentication: Authentication;
+      readonly rights: Rights;
       readonly auditing?: Auditing | undefined;
       readonly storage?: Responsive | undefined;
       readonly effectsOf?: EffectsOfEdit | undefined;
@@ -81,7 +81,7 @@ export class Endpoints {
     this.#guard = o.guard;
     this.#privacy = o.privacy;
     this.#bodies = o.bodies;
-    this.#authentication = o.authentication;
+    this.#rights = o.rights;
     this.#auditing = o.auditing;
     this.#storage = o.storage ?? ALWAYS_RESPONSIVE;
     this.#app.notFound((c) => this.#paths.answer(c.req.raw));
@@ -154,7 +154,6 @@ export class Endpoints {
     if (isRead || operation.readsOnly) exchange.readsOnly = true;
     if (operation.streams) exchange.streams = true;
     authorize(operation, exchange);
-    if (operation.streams) this.#authentication.hangUpIfRevoked(exchange.request, exchange.connection);
   }
 
   /** Wraps a handler so that users see and change only what their tokens are for, within its limits. */
@@ -162,8 +161,10 @@ export class Endpoints {
     operation: Operation<Query, Body>,
     handler: OperationHandler<Query, Body>,
   ): OperationHandler<Query, Body> {
-    return (input) =>
-      this.#privacy.answer(operation, input, () => this.#guard.answer(operation, input, handler));
+    return this.#rights.guarded(
+      operation,
+      (input) => this.#privacy.answer(operation, input, () => this.#guard.answer(operation, input, handler)),
+    );
   }
 
   /**

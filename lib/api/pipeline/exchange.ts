@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { RightCheck } from "../../access/waiting_change.ts";
 import type { ServerWebSocket } from "../../http/accepted_websocket.ts";
 import { HEADERS } from "../../http/headers.ts";
-import type { Principal } from "../../model/access/principal.ts";
+import type { Principal, User } from "../../model/access/principal.ts";
 import { isUuid } from "../../model/uuid.ts";
+import type { ForwardedLogin } from "../../wire/principal.ts";
 
 /** Why an operation should no longer be used. It stays for two releases: see api.md. */
 export interface Deprecation {
@@ -24,10 +26,10 @@ export interface RequestsOfConnection {
   /** Closes the connection now. */
   hangUp(): void;
   /**
-   * Closes the connection within a second after a token is no longer valid, while it has open requests.
-   * @param isValid replaces an earlier one for the same token
+   * Closes the connection within a second after a condition has ceased to hold. That applies while it has
+   * open requests, and until the result is disposed.
    */
-  hangUpUnless(token: string, isValid: () => boolean): void;
+  hangUpUnless(holds: () => boolean): Disposable;
   /** The number of bytes that have arrived on the connection, or undefined if unknown. */
   receivedBytes(): number | undefined;
   /** Whether the client is known to have closed the connection. */
@@ -67,6 +69,17 @@ export interface Sender {
   readonly principal: Principal | undefined;
   /** Whether another host sent it. If the cluster is not secured, everybody counts as a host. */
   readonly fromHost: boolean;
+  /** The number of this host's access list when the request arrived. */
+  readonly listNumber?: number | undefined;
+  /** What a forwarding host has checked. Hosts up to 0.6 do not say. */
+  readonly forwarded?: ForwardedLogin | undefined;
+}
+
+/** A stream that adapts to its user's rights, or that may end long before its connection. */
+export interface OpenStream {
+  /** Returns whether it may go on for the user as it is now. */
+  follow(user: User): boolean;
+  readonly ended: Promise<void>;
 }
 
 /**
@@ -97,6 +110,10 @@ export interface Exchange extends Sender {
   backupQuotaMiB?: number;
   /** Set by the first host; see {@link newVmOf}. */
   newVm?: string;
+  /** Set for a change whose user has a login; see waiting_change.ts. */
+  checkRight?: RightCheck | undefined;
+  /** The handler of a stream may set it; see Rights. */
+  stream?: OpenStream;
   /** Whether the request changes nothing. */
   readsOnly: boolean;
   /** Whether the answer only ends when the client disconnects. */

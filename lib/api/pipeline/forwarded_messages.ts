@@ -8,7 +8,7 @@ import { readBytes } from "../../http/read_bytes.ts";
 import { BYTES_TYPE, JSON_TYPE, PNG_TYPE } from "../../http/respond.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
-import { formatUser } from "../../wire/principal.ts";
+import { formatLogin, formatUser, type ForwardedLogin, scopeDigest } from "../../wire/principal.ts";
 import { backupQuotaOf, type Exchange, hasGrant, hasQuota, hostHeader, newVmOf } from "./exchange.ts";
 
 /**
@@ -48,6 +48,8 @@ export function forwardedHeaders(exchange: Exchange, operation?: string): Header
   const { request, connection, id, principal } = exchange;
   const headers = new Headers({ [HEADERS.requestId]: id });
   if (principal?.kind !== "host") headers.set(HEADERS.principal, formatUser(principal));
+  const login = loginOf(exchange);
+  if (login) headers.set(HEADERS.login, formatLogin(login));
   if (hasQuota(exchange)) headers.set(HEADERS.quota, "1");
   if (hasGrant(exchange)) headers.set(HEADERS.grant, "1");
   const backupQuota = backupQuotaOf(exchange);
@@ -62,6 +64,11 @@ export function forwardedHeaders(exchange: Exchange, operation?: string): Header
   const way = [hostHeader(exchange, HEADERS.forwardedFor), connection.client()].filter(Boolean).join(", ");
   if (way !== "") headers.set(HEADERS.forwardedFor, way);
   return headers;
+}
+
+function loginOf({ principal, forwarded, listNumber = 0 }: Exchange): ForwardedLogin | undefined {
+  if (principal?.kind !== "user" || principal.login === undefined) return undefined;
+  return forwarded ?? { login: principal.login, list: listNumber, scope: scopeDigest(principal.scope) };
 }
 
 /**

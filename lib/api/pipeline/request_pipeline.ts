@@ -70,7 +70,7 @@ export class RequestPipeline {
   fetch(request: Request, connection: Connection = UNKNOWN_CONNECTION): Response | Promise<Response> {
     const { authentication } = this.#o;
     const sender = authentication.identify(request, connection);
-    const learned = sender.principal === undefined ? authentication.learn(request, connection) : undefined;
+    const learned = authentication.learn(request, connection, sender);
     return learned === undefined
       ? this.#answer(request, connection, sender)
       : learned.then(() => this.#answer(request, connection, authentication.identify(request, connection)));
@@ -84,6 +84,8 @@ export class RequestPipeline {
       connection,
       principal: sender.principal,
       fromHost: sender.fromHost,
+      listNumber: sender.listNumber,
+      forwarded: sender.forwarded,
       id: isOwnId ? wanted : `${this.#idPrefix}-${(++this.#requests).toString(36)}`,
       isOwnId,
       startedMs: this.#o.clock(),

@@ -76,6 +76,18 @@ export class Sessions {
     return credential && this.admits(credential) ? credential.token : undefined;
   }
 
+  /**
+   * Looks at a session without using it. Undefined if it has ended. Its token is unknown until the browser
+   * has sent a request to this process.
+   * @param key see {@link sessionKeyOf}
+   */
+  peek(key: string): { readonly token: string | undefined } | undefined {
+    const session = this.#sessions.get(key);
+    if (session === undefined || this.#hasEnded(session)) return undefined;
+    const { credential } = session;
+    return credential === undefined || this.admits(credential) ? { token: credential?.token } : undefined;
+  }
+
   /** Replaces an ID token. Requests share one attempt, because a refresh token may work only once. */
   async renew(cookie: string, next: (old: Credential) => Promise<Credential | undefined>): Promise<void> {
     const key = sha256(cookie), session = this.#sessions.get(key), old = session?.credential;
@@ -131,4 +143,10 @@ export function cookieIn(request: Request): string | undefined {
   if (headers.get("authorization") !== null) return undefined;
   const cookie = IN_HEADER.exec(headers.get("cookie") ?? "")?.[1];
   return cookie !== undefined && isFromOwnPage(request) ? cookie : undefined;
+}
+
+/** Names the browser session of a request, without giving access to it. */
+export function sessionKeyOf(request: Request): string | undefined {
+  const cookie = cookieIn(request);
+  return cookie === undefined ? undefined : sha256(cookie);
 }

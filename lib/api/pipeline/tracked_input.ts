@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import type * as z from "zod";
+import type { RightCheck } from "../../access/waiting_change.ts";
 import { HEADERS } from "../../http/headers.ts";
 import { type Preference, readIdempotencyKey, readPreference } from "../../http/preferences.ts";
 import type { Principal } from "../../model/access/principal.ts";
@@ -22,6 +23,7 @@ export interface Ticket extends Described {
   /** The UUID under which a quota counts the VM that it creates. */
   readonly newVm?: string | undefined;
   readonly preference: Preference;
+  readonly checkRight?: RightCheck | undefined;
   readonly idempotency: { readonly key: string; readonly fingerprint: string } | undefined;
   /** Puts the id of the operation into the answer. */
   readonly begun: (id: string) => void;
@@ -72,6 +74,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
       wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,
       newVm: newVmOf(exchange),
       preference: readPreference(headers),
+      checkRight: exchange.checkRight,
       idempotency: idempotencyOf({ request, exchange, bytes }),
       begun: (id) => void (exchange.tracked = id),
     },

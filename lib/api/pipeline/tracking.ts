@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { withRightCheck } from "../../access/waiting_change.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { VirtxError } from "../../model/error.ts";
 import { awaitedLater } from "../../std/background.ts";
@@ -73,6 +74,8 @@ export class Tracking {
     const { respondAsync, waitMs } = ticket.preference;
     const vm = request.uuid === "" ? this.#newVmFor(ticket) : request.uuid;
     const id = this.#idFor(ticket);
+    const work = (control: WorkflowControl): Promise<Result> =>
+      onBehalfOf(ticket.preference, () => retryWhenFree(() => change.run(vm, control, id)));
     const run = this.#operations.run({
       id,
       op: ticket.op,
@@ -81,7 +84,7 @@ export class Tracking {
       ...change.targets,
       ...(principal && { by: nameOf(principal) }),
       ...ticket.idempotency,
-    }, (control) => onBehalfOf(ticket.preference, () => retryWhenFree(() => change.run(vm, control, id))));
+    }, (control) => withRightCheck(ticket.checkRight, () => work(control)));
     ticket.begun(run.operation.id);
     // A client that does not wait can look up the outcome.
     const answer = awaitedLater(this.#answerOf(run, change));

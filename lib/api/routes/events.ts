@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
-import { hostHeader } from "../pipeline/exchange.ts";
+import { hostHeader, type OpenStream } from "../pipeline/exchange.ts";
 import type { EventFeed } from "../events/event_feed.ts";
 import { EVENT_TYPES, type EventType } from "../events/feed_event.ts";
 import { HEADERS } from "../../http/headers.ts";
@@ -64,7 +64,8 @@ export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void 
     const filter = { types: new Set(types), vm, isOwn, isFull: fields === "full" };
     // Hosts do not ask for progress, because earlier versions would refuse the request.
     if (isOwn) filter.types.add("progress");
-    const to = { client: exchange.connection.client(), principal: exchange.principal };
+    const onOpen = (stream: OpenStream): void => void (exchange.stream = stream);
+    const to = { client: exchange.connection.client(), principal: exchange.principal, onOpen };
     return respond(200, await feed.open(filter, headers.get("last-event-id"), to), "text/event-stream");
   });
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondEmpty, respondJson } from "../../http/respond.ts";
 import { safe } from "../../model/message.ts";
-import { ANYONE, nameOf } from "../../model/access/principal.ts";
+import { ANYONE, nameOf, withoutSession } from "../../model/access/principal.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
 import type { RollingReboots } from "../../scheduler/reboot/rolling_reboots.ts";
 import { DrainSchema } from "../../wire/drains.ts";
@@ -52,9 +52,10 @@ export function addRollingRebootOperations(endpoints: Endpoints, { scheduler }: 
     },
   }, async ({ query, body, exchange: { principal = ANYONE } }) => {
     const by = nameOf(principal);
+    const login = principal.kind === "user" ? withoutSession(principal).login : undefined;
     return query.dry_run === "true"
       ? respondJson(200, { hosts: await use("plan a rolling reboot", (reboots) => reboots.plan(body, by)) })
-      : respondJson(202, await use("start a rolling reboot", (reboots) => reboots.begin(body, by)));
+      : respondJson(202, await use("start a rolling reboot", (reboots) => reboots.begin(body, by, login)));
   });
 
   endpoints.add({

@@ -21,6 +21,7 @@ import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
 import { LINKED_SERVERS_CAPABILITY } from "./model/settings.ts";
+import { reportLeftCredentials } from "./server/sharing/left_credentials.ts";
 import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
 import { TRASH_CAPABILITY } from "./model/trash.ts";
 import { replicationAssociations } from "./server/associations.ts";
@@ -28,6 +29,8 @@ import { isLoopback } from "../../daemon/value_types.ts";
 import { ownCapabilities } from "../../model/cluster/capabilities.ts";
 
 const TICK_MS = 5_000;
+/** A visit has to end within a minute of its login at home. */
+const VISITS_MS = 15_000;
 
 export const replicationFeature: ServerFeature<LazyReplicator> = {
   capabilities: [
@@ -78,6 +81,11 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
         await (await replicator()).tick();
       }
     });
+    every(VISITS_MS, "check the logins of visitors", async () => {
+      const tokens = host.core.access?.tokens ?? [];
+      reportLeftCredentials(tokens, host.context.health);
+      if (tokens.some(({ visit }) => visit !== undefined)) await (await replicator()).visitors.review();
+    }, { keepsPace: true });
     addMetrics(host, () => loaded?.statuses() ?? []);
     return replicator;
   },

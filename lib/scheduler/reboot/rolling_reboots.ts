@@ -10,10 +10,11 @@ import {
   leftOff,
   SILENT_MS,
 } from "../../model/cluster/drain.ts";
+import type { Login, User } from "../../model/access/principal.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorMessage, VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
-import { LAST_REBOOT, type RollingRebootRecords } from "../../registry/rolling_reboot.ts";
+import { LAST_REBOOT, type RollingRebootRecords, type StoredReboot } from "../../registry/rolling_reboot.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -31,6 +32,8 @@ const PREVIEWS_AT_ONCE = 4;
 interface RollingRebootsOptions {
   readonly records: Pick<RollingRebootRecords, "of" | "change">;
   readonly hosts: RebootedHosts;
+  /** Returns a user with the rights that it has now, or undefined if its login has ended. */
+  readonly currentUser: (user: User) => User | undefined;
   readonly clock: Clock;
   /** Waits. @throws the signal's reason */
   readonly pause: (ms: number, signal: AbortSignal) => Promise<void>;
@@ -64,9 +67,10 @@ export class RollingReboots {
 
   /** @throws VirtxError not_found */
   async last(): Promise<RollingReboot> {
-    const reboot = await this.#o.records.of(LAST_REBOOT);
-    if (reboot) return asOf(reboot, this.#o.clock());
-    throw new VirtxError("not_found", "The cluster has had no rolling reboot");
+    const stored = await this.#o.records.of(LAST_REBOOT);
+    if (stored === undefined) throw new VirtxError("not_found", "The cluster has had no rolling reboot");
+    const { login: _login, ...reboot } = stored;
+    return asOf(reboot, this.#o.clock());
   }
 
   /** The dry run of {@link begin}. Nothing is begun that is known to stop half-way. */
@@ -93,8 +97,11 @@ export class RollingReboots {
     return turns;
   }
 
-  /** @throws VirtxError no_such_host; conflict: one is in progress, or a host could not be emptied */
-  async begin(request: RollingRebootOptions, by: string): Promise<RollingReboot> {
+  /**
+   * @param login no further host begins once it has ended, or is no administrator's
+   * @throws VirtxError no_such_host; conflict: one is in progress, or a host could not be emptied
+   */
+  async begin(request: RollingRebootOptions, by: string, login?: Login): Promise<RollingReboot> {
     const { records, hosts, clock, log } = this.#o;
     const turns = await this.plan(request, by);
     const options = drainOptions(request);
@@ -115,7 +122,7 @@ export class RollingReboots {
     await records.change(LAST_REBOOT, (now) => {
       if (now?.id === reboot.id) return now;
       this.#requireNone(now);
-      return reboot;
+      return { ...reboot, ...login && { login } };
     });
     log.info("a rolling reboot has begun", { hosts: turns.length, by });
     this.follow();
@@ -164,6 +171,10 @@ export class RollingReboots {
       const reboot = asOf(stored, clock());
       const turn = reboot.hosts.find(({ state }) => state !== "done");
       if (reboot.state !== "running" || turn === undefined) return await this.#save(reboot);
+      if (turn.state === "waiting" && !this.#isAdministrator(stored)) {
+        const problem = `"${reboot.by}", who began it, is no longer an administrator`;
+        return await this.#save({ ...reboot, state: "failed", problem, ended: clock() });
+      }
       if (reboot.hosts.indexOf(turn) >= (reboot.allowed ?? Infinity)) {
         unattendedSince ??= clock();
         if (clock() - unattendedSince < CLIENT_MS) continue;
@@ -189,6 +200,10 @@ export class RollingReboots {
       const isComplete = advanced.hosts.every(({ state }) => state === "done");
       await this.#save(isComplete ? { ...advanced, state: "completed", ended: clock() } : advanced);
     }
+  }
+
+  #isAdministrator({ by, login }: StoredReboot): boolean {
+    return this.#o.currentUser({ kind: "user", name: by, role: "admin", login })?.role === "admin";
   }
 
   /** Takes the next step of a host, if it is due. A repetition does no harm. */
@@ -224,7 +239,7 @@ export class RollingReboots {
       LAST_REBOOT,
       (now) =>
         now?.id === id && now.state === "running"
-          ? { ...reboot, ...now.allowed && { allowed: now.allowed } }
+          ? { ...now, ...reboot, ...now.allowed && { allowed: now.allowed } }
           : now,
     );
     if (state !== "running") {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { beginAction, confirmRight } from "../../access/waiting_change.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
 import type { KeyedMutex } from "../../std/mutex.ts";
 import { notify } from "../../std/notices.ts";
 import { currentOperation } from "../operations/operation_handle.ts";
-import { currentRequest } from "./patience.ts";
+import { currentRequest, VmBlocked } from "./patience.ts";
 
 /** An operation on a VM that waits for its turn or is running. */
 interface Turn {
@@ -95,7 +96,7 @@ export class VmTurns {
         clearInterval(timer);
         this.#holders.set(vm, { what, since: performance.now(), isBackground: request === undefined });
         try {
-          return await task();
+          return await withConfirmedRight(task, isDryRun);
         } finally {
           this.#holders.delete(vm);
         }
@@ -139,6 +140,19 @@ export class VmTurns {
     const seconds = Math.round((holder ? performance.now() - holder.since : this.#timeoutMs) / 1000);
     const who = holder ? msg`another operation (${holder.what})` : msg`another operation on it`;
     return new VirtxError("vm_busy", msg`${who} has been in progress for ${seconds} s`, { retryAfterS: 10 });
+  }
+}
+
+/** The user may have lost the VM, or the login, while the operation waited. */
+async function withConfirmedRight<T>(task: () => Promise<T>, isDryRun: boolean): Promise<T> {
+  confirmRight();
+  if (isDryRun) return await task();
+  const withdraw = beginAction();
+  try {
+    return await task();
+  } catch (error) {
+    if (error instanceof VmBlocked) withdraw(); // it has changed nothing, and may wait again
+    throw error;
   }
 }
 

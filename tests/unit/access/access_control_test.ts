@@ -65,7 +65,7 @@ Deno.test("a token is for its user, on every host, until it is revoked", async (
   await eventually("the first list", () => signer.lines.length > 0 && exists(hosts.path("latest")));
   await using other = await hosts.open({ name: "virt2", files: new StaleFiles() });
   const token = await create(signer);
-  const user = { kind: "user", name: "ci", role: "viewer" };
+  const user = { kind: "user", name: "ci", role: "viewer", login: { token: signer.access.tokens[0]?.id } };
   assert.deepEqual(signer.access.userOf(token), user);
   await eventually("the other host to know it", () => other.access.userOf(token) !== undefined);
   assert.deepEqual(other.access.userOf(token), user);

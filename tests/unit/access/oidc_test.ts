@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { People } from "../../../lib/access/oidc/people.ts";
+import { currentUser } from "../../../lib/access/current_user.ts";
+import type { User } from "../../../lib/model/access/principal.ts";
 import { parseUser } from "../../../lib/wire/principal.ts";
 import { type LogLine, recordingLogger } from "../../support/api_fixture.ts";
 import { eventually } from "../../support/monitored_host.ts";
@@ -22,7 +24,13 @@ function hostOf({ settings }: OidcIssuer) {
 /** How a host judges a token. */
 async function userOf(people: People, token: string) {
   await people.learn(token);
-  return people.userOf(token);
+  return withoutLogin(people.userOf(token));
+}
+
+function withoutLogin(user: User | undefined): User | undefined {
+  if (user === undefined) return undefined;
+  const { login: _login, ...rights } = user;
+  return rights;
 }
 
 Deno.test("a token of the issuer is for its person, until it ends", async () => {
@@ -33,11 +41,14 @@ Deno.test("a token of the issuer is for its person, until it ends", async () => 
   assert.equal(people.userOf(token), undefined, "nobody has checked it yet");
   assert.deepEqual(await userOf(people, token), ADA);
   assert.equal(people.learn(token), undefined, "a known token waits for nothing");
+  const opener = people.userOf(token);
+  const list = { tokens: [], revoked: [], oidc: issuer.settings };
+  const keepsOpen = () => opener && currentUser(opener, list, Date.now() + time.aheadMs);
   time.aheadMs = 3_601_000;
   assert.equal(people.userOf(token), undefined);
-  assert.ok(people.keepsOpen(token), "nobody is thrown out of a console after an hour");
+  assert.ok(keepsOpen(), "nobody is thrown out of a console after an hour");
   time.aheadMs = DAY_S * 1_000 + 1_000;
-  assert.ok(!people.keepsOpen(token));
+  assert.ok(!keepsOpen());
   assert.deepEqual(issuer.asked.map(({ path }) => path), ["/keys"], "nothing else is asked");
 });
 
@@ -112,7 +123,7 @@ Deno.test("a new key of the issuer is found, but strangers do not make a host as
   assert.deepEqual(await userOf(people, after), ADA);
   assert.equal(await userOf(people, await issuer.token({}, { kid: "key-9" })), undefined);
   assert.equal(issuer.count("/keys"), 2);
-  assert.deepEqual(people.userOf(before), ADA, "it was checked, and goes on until it ends");
+  assert.deepEqual(withoutLogin(people.userOf(before)), ADA, "it was checked, and goes on until it ends");
 });
 
 Deno.test("while the issuer is away, its known keys go on, and nobody waits for it twice", async () => {
@@ -185,10 +196,14 @@ Deno.test("the issuer is set once for all hosts, and tokens of the cluster stay 
   assert.deepEqual(other.access.oidc, issuer.settings);
   for (const { access } of [signer, other]) {
     await access.learn(token);
-    assert.deepEqual(access.userOf(token), ADA);
+    assert.deepEqual(withoutLogin(access.userOf(token)), ADA);
   }
   await signer.access.revokeToken("ci");
-  assert.deepEqual(signer.access.userOf(token), ADA, "other changes do not end what people have open");
+  assert.deepEqual(
+    withoutLogin(signer.access.userOf(token)),
+    ADA,
+    "other changes do not end what people have open",
+  );
   assert.equal(signer.access.userOf(text), undefined);
 
   await signer.access.changeOidc(undefined);

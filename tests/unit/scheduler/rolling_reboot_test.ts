@@ -53,6 +53,7 @@ function site() {
         ? Promise.reject(new VirtxError("unreachable", "it does not answer"))
         : Promise.resolve(drains.get(host)),
   };
+  const revoked = new Set<string>();
   const open = (self = "a") =>
     new RollingReboots({
       records: {
@@ -60,6 +61,7 @@ function site() {
         change: (_name, edit) => Promise.try(() => record = edit(record)),
       },
       hosts: { ...hosts, self },
+      currentUser: (user) => revoked.has(user.login?.token ?? "") ? undefined : user,
       clock: () => now,
       pause: () => new Promise((resolve) => waiting.push(resolve)),
       stopped: new AbortController().signal,
@@ -70,6 +72,7 @@ function site() {
     ...state,
     state,
     open,
+    revoked,
     drains,
     states: () =>
       `${record?.state}: ${record?.hosts.map(({ host, state }) => `${host} ${state}`).join(", ")}`,
@@ -243,4 +246,19 @@ Deno.test("after a cancellation, no other host reboots until the current one has
   down.delete("b");
   change("b", { phase: "resumed" });
   assert.equal((await next()).length, 1);
+});
+
+Deno.test("a rolling reboot finishes its host, but begins no other, once its administrator is gone", async () => {
+  const { open, tick, change, states, revoked } = site();
+  await open().begin(ALL, "ada", { token: "1" });
+  await tick();
+  revoked.add("1");
+  await tick();
+  assert.equal(states(), "running: b draining, c waiting, a waiting");
+  change("b", { phase: "resumed" });
+  await tick();
+  assert.equal(states(), "failed: b done, c waiting, a waiting");
+  const shown = await open().last();
+  assert.match(shown.problem, /"ada", who began it, is no longer an administrator/);
+  assert.ok(!("login" in shown));
 });

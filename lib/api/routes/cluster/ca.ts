@@ -7,6 +7,8 @@ import { DRY_RUN } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { Issued } from "../../../pki/issued_certificates.ts";
 import {
+  ACCESS_LIST_PATH,
+  AccessListQuerySchema,
   CA_KEY_PATH,
   CA_SERIALS_PATH,
   CaCertificateSchema,
@@ -15,6 +17,7 @@ import {
   type CaStatus,
   CaStatusSchema,
   RevokedSerialsSchema,
+  SignedAccessListSchema,
 } from "../../../wire/ca.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 
@@ -25,6 +28,8 @@ export interface CaUseCases {
   status(): CaStatus;
   /** The revoked certificates that this host has issued or seen. */
   revoked(): Promise<Issued>;
+  /** The signed access list, if its number is higher. */
+  listAfter(number: number): string | undefined;
 }
 
 /** Operations on the holders of the cluster CA. */
@@ -109,4 +114,15 @@ export function addCaOperations(endpoints: Endpoints, ca: CaUseCases, catchUp: (
     answers: { 200: { description: "Those that have not expired", schema: RevokedSerialsSchema } },
     failures: ["storage", "unavailable", "timeout"],
   }, async () => respondJson(200, { items: await ca.revoked() }));
+
+  endpoints.add({
+    id: "AccessListFetch",
+    access: "peer",
+    method: "get",
+    path: ACCESS_LIST_PATH,
+    tag: "Between hosts",
+    summary: "Get the access list, for a host that cannot read it on the shared storage",
+    query: AccessListQuerySchema,
+    answers: { 200: { description: "The list as this host knows it", schema: SignedAccessListSchema } },
+  }, ({ query: { after = "0" } }) => respondJson(200, { text: ca.listAfter(Number(after)) }));
 }

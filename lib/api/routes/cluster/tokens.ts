@@ -35,7 +35,8 @@ const DAY_MS = 86_400_000;
 export type AccessUseCases = Pick<
   AccessControl,
   | "userOf"
-  | "keepsOpen"
+  | "currentUser"
+  | "list"
   | "learn"
   | "holderOf"
   | "learnHolders"
@@ -164,8 +165,8 @@ export function addTokenOperations(
     tag: "Tokens",
     summary: "Change the role, scope, quotas or expiry of a token",
     description:
-      "Its secret and the omitted fields stay. All hosts know the change within 5 s. A new role or scope " +
-      "ends its event streams, consoles and tunnels.",
+      "Its secret and the omitted fields stay. All hosts know the change within 5 s, and end the event " +
+      "streams, consoles and tunnels that it no longer allows.",
     body: { schema: TokenUpdateOptionsSchema, example: { scope: { limits: { vms: 20 } } } },
     answers: { 200: { description: "The token as it is now", schema: TokenSchema } },
     at: o.signer,

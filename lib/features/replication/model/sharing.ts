@@ -4,6 +4,12 @@ import { type Role, ROLES } from "../../../model/access/principal.ts";
 
 /** As long as a browser's session. */
 export const VISIT_MS = 12 * 3_600_000;
+/** A visit's token lasts this long, and is renewed while its home confirms the login. */
+export const LEASE_MS = 15 * 60_000;
+/** Each renewal rewrites the access list, so it waits until only this much is left. */
+const RENEW_BELOW_MS = 10 * 60_000;
+/** The capability of hosts that tie a visit to its login at home. */
+export const CHECKED_VISITS_CAPABILITY = "checked_visits";
 /** Of one remote, so that it cannot use up the cluster's tokens. */
 export const VISITORS_MAX = 100;
 export const OVERVIEW_VMS_MAX = 10_000;
@@ -21,12 +27,22 @@ export function visitorName(person: string, remote: string, suffix: string): str
   return `${own.slice(0, NAME_PART_MAX)}@${remote.slice(0, NAME_PART_MAX)}-${suffix}`;
 }
 
-/** What a visitor's token has as its creator. No user has such a name. */
-export function creatorFor({ name, id }: { readonly name: string; readonly id: string }): string {
-  return `remote ${name} ${id}`;
+/** Whether a name has the form of {@link visitorName}. Its token may be long gone. */
+export function isVisitorName(name: string): boolean {
+  return /^[\w.@-]+@[\w.-]+-[0-9a-f]{6}$/.test(name);
 }
 
-/** The ID of the remote, if this is the token of a visitor. */
-export function homeOf({ by }: { readonly by: string }): string | undefined {
-  return /^remote \S+ ([0-9a-f-]{36})$/.exec(by)?.[1];
+/** What a login allows at remotes now: a role, nothing, or its home cannot tell. */
+export type HomeVerdict = Role | "ended" | "unknown";
+
+/** When a visit's token is to expire, given the word of its home. Undefined if it has to end now. */
+export function nextExpiry(
+  { role, created, expires }: { readonly role: Role; readonly created: number; readonly expires: number },
+  verdict: HomeVerdict,
+  now: number,
+): number | undefined {
+  const latest = Math.min(now + LEASE_MS, created + VISIT_MS);
+  if (verdict === "unknown") return expires;
+  if (verdict === "ended" || lesserRole(role, verdict) !== role) return undefined;
+  return expires - now < RENEW_BELOW_MS ? latest : expires;
 }

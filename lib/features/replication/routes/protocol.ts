@@ -19,6 +19,7 @@ import * as sharing from "../schema/sharing.ts";
 import { admitVisitor } from "./sharing.ts";
 import type { IncomingRequest } from "../server/remotes/incoming.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
+import { judgeLogins } from "../server/sharing/home_logins.ts";
 import { parse } from "../../../wire/check.ts";
 
 const RELEASE_PATH = "/replication/releases";
@@ -164,6 +165,14 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
     exchange.target = body.person;
     return await admitVisitor(context, service, remote, body);
   });
+
+  add({
+    id: "RemoteConfirmLogins",
+    path: "/logins",
+    summary: "Ask whether the logins of visitors still hold at their home",
+    request: sharing.LoginsQuestion,
+    answer: sharing.LoginsAnswer,
+  }, async ({ site }, _remote, { body }) => ({ verdicts: await judgeLogins(context, site, body.logins) }));
 
   add({
     id: "ReplicaAsk",

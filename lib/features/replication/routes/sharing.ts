@@ -7,11 +7,13 @@ import type * as z from "../../../wire/zod.ts";
 import type { Remote } from "../schema/objects.ts";
 import * as sharing from "../schema/sharing.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
+import { judgeLoginHere, SESSIONS_PATH } from "../server/sharing/home_logins.ts";
 
 const TOKENS_PATH = "/replication/visitors";
 const TOKEN_MS = 10_000;
 
-export function addSharingOperations({ endpoints }: RouteContext, replicator: LazyReplicator): void {
+export function addSharingOperations(api: RouteContext, replicator: LazyReplicator): void {
+  const { endpoints } = api;
   const failures = ["storage", "unavailable", "timeout"] as const;
   const common = { access: "viewer", tag: "Replication", failures } as const;
 
@@ -49,13 +51,14 @@ export function addSharingOperations({ endpoints }: RouteContext, replicator: La
       method: "post",
       path: "/remotes/{name}/login",
       summary: "Get a link that signs you in at a remote that is shared with this cluster",
-      description: "You get the lower of your role and the one that it shares. Both clusters audit that.",
+      description:
+        "You get the lower of your role and the one that it shares, until your login here ends. Both clusters audit that.",
       body: { schema: sharing.LoginOptions, optional: true, example: {} },
       answers: { 200: { description: "The link", schema: sharing.Login } },
       failures: [...failures, "not_found", "conflict", "unreachable"],
     },
-    async ({ name, body, exchange: { principal } }) =>
-      respondJson(200, await (await replicator()).sharedServers.login(principal, name, body.vm)),
+    async ({ name, body, exchange }) =>
+      respondJson(200, await (await replicator()).sharedServers.login(exchange, name, body.vm)),
   );
 
   endpoints.add({
@@ -69,6 +72,21 @@ export function addSharingOperations({ endpoints }: RouteContext, replicator: La
     answers: { 200: { description: "The token", schema: sharing.VisitorToken } },
     failures: [...failures, "conflict"],
   }, async ({ body }) => respondJson(200, await (await replicator()).visitors.createToken(body)));
+
+  endpoints.add({
+    id: "RemoteVisitorSessionsCheck",
+    access: "peer",
+    method: "post",
+    path: SESSIONS_PATH,
+    tag: "Between hosts",
+    summary: "Check the browser sessions at this host from which users visit a remote",
+    readsOnly: true,
+    body: { schema: sharing.LoginsQuestion },
+    answers: { 200: { description: "What each login allows now", schema: sharing.LoginsAnswer } },
+  }, async ({ body }) => {
+    const { site } = await replicator();
+    return respondJson(200, { verdicts: body.logins.map((login) => judgeLoginHere(api, site, login)) });
+  });
 }
 
 /** Answers a remote that asks for a login link. */

@@ -4,7 +4,10 @@ import { ROLES } from "../../../model/access/principal.ts";
 import { SEVERITIES } from "../../../model/problem_codes.ts";
 import { flag, int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
-import { OVERVIEW_PROBLEMS_MAX, OVERVIEW_VMS_MAX } from "../model/sharing.ts";
+import { OVERVIEW_PROBLEMS_MAX, OVERVIEW_VMS_MAX, VISITORS_MAX } from "../model/sharing.ts";
+
+/** The remote keeps it in its access list. An SSO user with many groups has the longest. */
+const LOGIN_REFERENCE_MAX = 4_096;
 
 export const RoleSchema = z.enum(ROLES);
 
@@ -51,6 +54,9 @@ export const Login = z.object({
   expires: timestamp("Until when it signs you in, once. 0 if you have to sign in there yourself"),
 }).openapi("RemoteLogin");
 
+/** Names a login at a visitor's home. Only that cluster reads it; see server/sharing/home_logins.ts. */
+const LoginReference = z.string().max(LOGIN_REFERENCE_MAX);
+
 /** Between clusters: who asks, by the word of their own cluster. */
 export const Visitor = z.object({
   person: z.string().min(1).max(256).regex(/^\P{Cc}*$/u, "must not have control characters"),
@@ -59,6 +65,8 @@ export const Visitor = z.object({
   isProtected: z.boolean(),
   /** Whether the person has come from the cluster that is asked, and so needs no link. */
   isReturning: z.boolean().optional(),
+  /** Missing if a host of that cluster has version 0.6 or older. */
+  login: LoginReference.optional(),
 }).openapi("RemoteVisitor");
 export type Visitor = z.DataOf<typeof Visitor>;
 
@@ -72,9 +80,21 @@ export const LoginAnswer = z.object({
   validMs: z.int().min(0).max(3_600_000),
 }).openapi("RemoteLoginAnswer");
 
+export const LoginsQuestion = z.object({ logins: z.array(LoginReference).max(VISITORS_MAX) })
+  .openapi("RemoteLoginsQuestion");
+
+/** In the order of the question. */
+export const LoginsAnswer = z.object({
+  verdicts: z.array(z.enum([...ROLES, "ended", "unknown"])).max(VISITORS_MAX),
+}).openapi("RemoteLoginsAnswer");
+
 /** Between hosts. */
-export const TokenRequest = z.object({ remote: Uuid, person: Visitor.shape.person, role: RoleSchema })
-  .openapi("VisitorTokenRequest");
+export const TokenRequest = z.object({
+  remote: Uuid,
+  person: Visitor.shape.person,
+  role: RoleSchema,
+  login: Visitor.shape.login,
+}).openapi("VisitorTokenRequest");
 export const VisitorToken = z.object({ name: z.string(), token: z.string(), expires: z.int() })
   .openapi("VisitorToken");
 export type VisitorToken = z.DataOf<typeof VisitorToken>;

@@ -267,6 +267,7 @@ Deno.test("a certificate is registered once, until its own end at most, and only
     name: "ada",
     role: "operator",
     scope: { name: "web*", limits: { vms: 1 } },
+    login: { token: made.id },
   });
   const unfit = [
     [cert, /the token "ada" has this certificate/],

@@ -175,6 +175,7 @@ const QUERIES: Readonly<Record<string, string>> = {
   BackupScreenshot: "?name=20260101-000000",
   BackupTest: "?name=20260101-000000",
   ScheduleRuns: "?schedule=02:30",
+  SnapshotDefinition: "?name=first",
   FirewallExplain: "?from=192.0.2.1&to=192.0.2.2&protocol=icmp",
   Search: "?q=small",
   HostSearch: "?q=small",
@@ -346,7 +347,7 @@ Deno.test("somebody without a token learns nothing of the hosts, and is nobody a
     { request, connection: from(), id: "r", principal: undefined } as Exchange,
   );
   const sender = new Authentication(access).identify(new Request(request, { headers }), from(HOST));
-  assert.deepEqual(sender, { principal: undefined, fromHost: true });
+  assert.deepEqual(sender, { principal: undefined, fromHost: true, listNumber: access.list.current.number });
 });
 
 Deno.test("all invalid credentials get the same answer, which says nothing about them", async () => {

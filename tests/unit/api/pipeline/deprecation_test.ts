@@ -5,6 +5,7 @@ import { Authentication } from "../../../../lib/api/pipeline/authentication.ts";
 import { BrowserGuard } from "../../../../lib/api/pipeline/browser_guard.ts";
 import { Endpoints } from "../../../../lib/api/pipeline/endpoints.ts";
 import { RequestPipeline } from "../../../../lib/api/pipeline/request_pipeline.ts";
+import { Rights } from "../../../../lib/api/pipeline/rights.ts";
 import { TokenGuard, type TokenGuardOptions } from "../../../../lib/api/pipeline/token_guard.ts";
 import { PrivacyGuard } from "../../../../lib/api/pipeline/privacy_guard.ts";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
@@ -16,9 +17,10 @@ Deno.test("a deprecated operation says so in the document, and in its answers an
   const authentication = new Authentication(undefined);
   const guard = new TokenGuard({} as TokenGuardOptions);
   const privacy = new PrivacyGuard({ inventory: new Inventory(), unsure: () => undefined });
+  const rights = new Rights(authentication, { hostUuid: "", inventory: new Inventory() });
   // A read that is not forwarded needs nothing else.
   const endpoints = new Endpoints(
-    { authentication, guard, privacy } as ConstructorParameters<typeof Endpoints>[0],
+    { rights, guard, privacy } as ConstructorParameters<typeof Endpoints>[0],
   );
   const common = { access: "viewer", method: "get", tag: "Service", summary: "Ask", answers: {} } as const;
   const deprecated = { since: "2027-01-31", instead: "Use New." };

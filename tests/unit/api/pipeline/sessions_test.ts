@@ -96,7 +96,7 @@ Deno.test("signing out ends the session and its streams, and no other session", 
   await using host = await securedHost();
   const [mine, other] = [await host.signIn(), await host.signIn()];
   let isValid = () => false;
-  const held = { hangUpUnless: (_: string, check: () => boolean) => isValid = check, busyUntil() {} };
+  const held = { hangUpUnless: (check: () => boolean) => void (isValid = check), busyUntil() {} };
   const events = await host.send("GET /events", mine, held as unknown as RequestsOfConnection);
   await events.body?.cancel();
   assert.equal(isValid(), true);

@@ -29,7 +29,7 @@ Deno.test("signing in", async (t) => {
     return stack.adopt(apiFixture({ access, clock, sessions }), ({ app }) => app.hangUp());
   };
   let host = await start();
-  const held = { hangUpUnless: (_: string, check: () => boolean) => isOpen = check, busyUntil() {} };
+  const held = { hangUpUnless: (check: () => boolean) => void (isOpen = check), busyUntil() {} };
   const send = async (line: string, headers: Fields, body?: unknown): Promise<Response> => {
     const [method = "", path] = line.split(" ");
     const init = {
@@ -124,12 +124,14 @@ Deno.test("signing in", async (t) => {
       now += 6 * MINUTE_MS;
       await grant({ groups: [group] }, `for ${group}`);
       assert.deepEqual(await Promise.all([role(session), role(session)]), [expected, expected]);
-      assert.equal(isOpen(), group === "dev", "a stream ends when the rights change");
+      assert.ok(isOpen(), "a viewer may follow the events too");
     }
     host = await start();
+    await (await send("GET /events", session)).body?.cancel();
     now += 6 * MINUTE_MS;
+    assert.ok(isOpen(), "a stream outlasts an ID token");
     issuer.answers.push({ error: "invalid_grant" });
-    assert.equal(await role(session), undefined);
+    assert.deepEqual([await role(session), isOpen()], [undefined, false]);
     assert.deepEqual(issuer.asked.flatMap(({ form }) => form.refresh_token ?? []), [
       "first",
       "for dev",

@@ -1,15 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Exchange } from "../../../../api/pipeline/exchange.ts";
 import { displayName, LOCAL_USER, type Principal, type User } from "../../../../model/access/principal.ts";
 import { errorMessage, orFailure, VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
 import { byName } from "../../../../std/by_name.ts";
 import type * as z from "../../../../wire/zod.ts";
-import { homeOf, lesserRole } from "../../model/sharing.ts";
+import { homeOf } from "../../../../model/access/visitor.ts";
+import { CHECKED_VISITS_CAPABILITY, lesserRole } from "../../model/sharing.ts";
 import type { Remote } from "../../schema/objects.ts";
 import * as sharing from "../../schema/sharing.ts";
 import type { Site } from "../common/site.ts";
 import { QUESTION_MS, type Remotes } from "../remotes/remotes.ts";
 import { contentsOf } from "./contents.ts";
+import { referenceTo } from "./home_logins.ts";
 
 /** How long the list waits for a remote. That may itself wait a few seconds for its hosts' problems. */
 const LIST_MS = 8_000;
@@ -57,11 +60,13 @@ export class SharedServers {
 
   /** @throws VirtxError not_found, denied; as Link.call does */
   async login(
-    principal: Principal | undefined,
+    { principal, request }: Pick<Exchange, "principal" | "request">,
     name: string,
     vm: string | undefined,
   ): Promise<z.DataOf<typeof sharing.Login>> {
     const user = requireUnscoped(principal);
+    const canConfirm = this.#remotes.greeting.capabilities?.includes(CHECKED_VISITS_CAPABILITY);
+    const login = canConfirm ? referenceTo(user, request, this.#site.hostUuid) : undefined;
     const remote = await this.#remotes.named(name);
     const home = this.#homeOf(user);
     if (home !== undefined && home !== remote.id) {
@@ -73,7 +78,7 @@ export class SharedServers {
     const page = `/ui/${vm ? `vms/${vm}` : ""}`;
     const link = await this.#remotes.link(remote.id);
     // A visitor still has a session at home, which a link would replace.
-    const visitor = { ...this.#visitor(user), isReturning: home !== undefined };
+    const visitor = { ...this.#visitor(user), isReturning: home !== undefined, login };
     const { origin, code, validMs } = await link.call("/login", visitor, sharing.LoginAnswer, {
       timeoutMs: QUESTION_MS,
     });
@@ -89,8 +94,8 @@ export class SharedServers {
     return [...this.#site.remotes.cached.values()].filter(({ id }) => (home ?? id) === id).sort(byName);
   }
 
-  #homeOf({ name }: User): string | undefined {
-    const token = this.#site.access?.tokens.find((one) => one.name === name);
+  #homeOf({ login }: User): string | undefined {
+    const token = this.#site.access?.tokens.find(({ id }) => id === login?.token);
     return token && homeOf(token);
   }
 
