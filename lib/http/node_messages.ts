@@ -56,12 +56,22 @@ export function httpsRequest(url: string | URL, options: RequestOptions): Client
  * Sends a prepared request. Resolves with the answer, whose body arrives while it is read.
  * @throws the errors of node:http; the signal's reason when it aborts
  */
-export async function sendRequest(
+export function sendRequest(
   outgoing: ClientRequest,
   body: string | Uint8Array | undefined,
   signal: AbortSignal,
 ): Promise<Response> {
-  const { promise, resolve, reject } = Promise.withResolvers<Response>();
+  return sendForAnswer(outgoing, body, signal, toResponse);
+}
+
+/** The same for a caller that reads the answer itself. @param read gets a function that ends the request */
+export async function sendForAnswer<T>(
+  outgoing: ClientRequest,
+  body: string | Uint8Array | undefined,
+  signal: AbortSignal,
+  read: (answer: IncomingMessage, cancel: () => void) => T | Promise<T>,
+): Promise<T> {
+  const { promise, resolve, reject } = Promise.withResolvers<T>();
   const abort = () => {
     reject(signal.reason);
     outgoing.destroy();
@@ -74,7 +84,7 @@ export async function sendRequest(
   outgoing.on("error", reject);
   outgoing.on("response", (answer) => {
     try {
-      resolve(toResponse(answer, () => outgoing.destroy()));
+      resolve(read(answer, () => outgoing.destroy()));
     } catch (error) { // a status or a header that no answer may have
       outgoing.destroy();
       reject(error);
@@ -96,7 +106,7 @@ function endInPieces(outgoing: ClientRequest, bytes: Uint8Array | undefined): vo
 }
 
 /** @throws RangeError or TypeError if Response does not permit the status, or Headers a header */
-function toResponse(answer: IncomingMessage, cancel: () => void): Response {
+export function toResponse(answer: IncomingMessage, cancel: () => void): Response {
   const status = answer.statusCode ?? 0;
   const headers = headersOf(answer);
   if (status !== 204 && status !== 304) return new Response(bodyOf(answer, cancel), { status, headers });

@@ -5,6 +5,7 @@ import type { RouteContext } from "../../../api/route_context.ts";
 import { BYTES_TYPE, respond, respondJson } from "../../../http/respond.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
+import { REQUEST_HEADER, RequestProgress } from "../../../peers/incoming_requests.ts";
 import * as z from "../../../wire/zod.ts";
 import * as protocol from "../schema/vault_protocol.ts";
 import type { StoredVault } from "../schema/vaults.ts";
@@ -48,10 +49,14 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
       const vaults = await load();
       const vault = await vaults.invitations.authenticate(credential, isOngoing);
       input.exchange.note = `vault ${vault.name}`;
-      const result = await endpoints.onStorage(msg`read the backups`, () => handle(vaults, input, vault));
-      return result instanceof Uint8Array
+      const id = input.request.headers.get(REQUEST_HEADER);
+      const result = await vaults.requestsOf(vault).arrive(id)
+        .busyWith(() => endpoints.onStorage(msg`read the backups`, () => handle(vaults, input, vault)));
+      const response = result instanceof Uint8Array
         ? respond(200, result as Uint8Array<ArrayBuffer>, BYTES_TYPE)
         : respondJson(200, result ?? {});
+      response.headers.set(REQUEST_HEADER, id ?? "none");
+      return response;
     });
   }
 
@@ -69,6 +74,15 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
     exchange.note = `vault ${name}`;
     return respondJson(200, { id, authorities: invitations.authorities });
   });
+
+  add({
+    id: "VaultRequestAsk",
+    path: "/requests/{uuid}",
+    summary: "Say whether a request of a vault makes progress",
+    request: protocol.Empty,
+    answer: RequestProgress,
+    isOngoing: true,
+  }, (vaults, { uuid }, vault) => Promise.resolve({ idleMs: vaults.requestsOf(vault).idleMsOf(uuid) }));
 
   add({
     id: "VaultCatalog",

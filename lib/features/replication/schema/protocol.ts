@@ -12,10 +12,10 @@ import { SOURCE_STATES } from "../model/source_state.ts";
 import { RoleSchema } from "./sharing.ts";
 import { LossesSchema, SourceReportSchema } from "./losses.ts";
 
+export { REQUEST_HEADER, RequestProgress } from "../../../peers/incoming_requests.ts";
+
 /** Carries `<ID of the remote>.<key>`. */
 export const CREDENTIAL_HEADER = "x-virtx-remote";
-/** A UUID that the repetitions of a request share. A remote that recognises them returns it. */
-export const REQUEST_HEADER = "x-virtx-remote-request";
 /** The sender's limit for all of its hosts, in bit/s. The answer has the milliseconds to pause for. */
 export const BITRATE_HEADER = "x-virtx-remote-bitrate";
 export const PAUSE_HEADER = "x-virtx-remote-pause";
@@ -205,6 +205,4 @@ export const Outcome = z.object({
   /** Why the VM has not started, although it is there. */
   failure: z.string().optional(),
 }).openapi("ReplicaOutcome");
-/** `idleMs` is missing if the request has not arrived. */
-export const RequestProgress = z.object({ idleMs: Offset.optional() }).openapi("RemoteRequestProgress");
 export const Done = z.object({}).openapi("ReplicaDone");

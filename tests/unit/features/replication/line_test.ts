@@ -14,8 +14,8 @@ import {
   compressChunk,
   decompress,
 } from "../../../../lib/features/replication/server/remotes/compression.ts";
-import { IncomingRequests } from "../../../../lib/features/replication/server/remotes/incoming.ts";
-import { untilStalled } from "../../../../lib/features/replication/server/remotes/stall.ts";
+import { RemoteRequests } from "../../../../lib/features/replication/server/remotes/incoming.ts";
+import { untilStalled } from "../../../../lib/peers/stall.ts";
 import { RequestBody } from "../../../../lib/features/replication/server/source/request_body.ts";
 import { isInvalid, VirtxError } from "../../../../lib/model/error.ts";
 
@@ -106,7 +106,7 @@ Deno.test("a fast line is still known as fast in the next cycle", () => {
 
 Deno.test("a request runs once, whichever of its copies is complete first", async () => {
   let now = 0;
-  const requests = new IncomingRequests(() => now);
+  const requests = new RemoteRequests(() => now);
   const work = Promise.withResolvers<object>();
   const late = requests.arrive("one");
   const answer = requests.arrive("one").once(() => work.promise);
@@ -122,7 +122,7 @@ Deno.test("a request runs once, whichever of its copies is complete first", asyn
 });
 
 Deno.test("the hosts of a remote are told to pause for what they have sent together", () => {
-  const requests = new IncomingRequests(() => 0);
+  const requests = new RemoteRequests(() => 0);
   for (const bitrate of [2e6, 2e6, 2e6, 0, NaN, -1]) requests.charge(250_000, bitrate);
   assert.equal(requests.pauseMs, 3_000);
 });

@@ -1,17 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { readError } from "../../../../http/answer_error.ts";
-import { httpsRequest, sendRequest } from "../../../../http/node_messages.ts";
-import { readBytes } from "../../../../http/read_bytes.ts";
-import { JSON_TYPE } from "../../../../http/respond.ts";
-import { exchange } from "../../../../http/transport.ts";
-import { errorMessage, isAway, VirtxError } from "../../../../model/error.ts";
+import { isAway, VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
 import { FRAMES_MAX, HEADER_BYTES } from "../../../../model/storage/disk_frames.ts";
-import { connectorTo } from "../../../../peers/other_clusters.ts";
-import { ReadPool } from "../../../../peers/secure_channel.ts";
+import { ClusterLink } from "../../../../peers/cluster_link.ts";
+import { Throttle } from "../../../../peers/throttle.ts";
 import { delay } from "../../../../std/delay.ts";
-import { parseIfJson } from "../../../../std/json.ts";
-import { parse } from "../../../../wire/check.ts";
 import type * as z from "../../../../wire/zod.ts";
 import type { SourceBackup } from "../../model/vault.ts";
 import * as protocol from "../../schema/vault_protocol.ts";
@@ -58,18 +51,26 @@ export interface SourceConnection extends SourceReader, Disposable {
 export class SourceLink implements SourceConnection {
   bytes: number = 0;
   readonly #o: LinkOptions;
-  readonly #pool: ReadPool;
+  readonly #link: ClusterLink;
+  readonly #throttle = new Throttle();
   #hasAnswered = false;
-  /** When the bandwidth limit allows the next request, on the monotonic clock. */
-  #freeAt = 0;
 
   constructor(options: LinkOptions) {
+    const { address, authorities, credential } = options;
     this.#o = options;
-    this.#pool = new ReadPool(connectorTo(options.address, options.authorities));
+    this.#link = new ClusterLink({
+      address,
+      authorities,
+      root: "/vault",
+      headers: credential ? { [protocol.CREDENTIAL_HEADER]: credential } : {},
+      unanswered: msg`the source does not answer at ${address}`,
+      refusal: refusalOf,
+      badAnswer: (reason) => new VirtxError("conflict", msg`the source: ${reason.slice(0, REASON_MAX)}`),
+    });
   }
 
   [Symbol.dispose](): void {
-    this.#pool.destroy();
+    this.#link[Symbol.dispose]();
   }
 
   pair(request: z.DataOf<typeof protocol.Pairing>): Promise<z.DataOf<typeof protocol.Paired>> {
@@ -107,12 +108,7 @@ export class SourceLink implements SourceConnection {
     schema: Answer,
     timeoutMs: number = QUESTION_TIMEOUT_MS,
   ): Promise<z.output<Answer>> {
-    const bytes = await this.#post(path, content, JSON_MAX_BYTES, timeoutMs);
-    try {
-      return parse(schema, parseIfJson(bytes), "its answer");
-    } catch (cause) {
-      throw new VirtxError("conflict", errorMessage(cause).slice(0, REASON_MAX), { cause });
-    }
+    return this.#link.parse(await this.#post(path, content, JSON_MAX_BYTES, timeoutMs), schema);
   }
 
   /** No request changes anything that a repetition would change again. */
@@ -126,49 +122,20 @@ export class SourceLink implements SourceConnection {
     const body = JSON.stringify(content);
     for (let attempt = 0;; attempt++) {
       try {
-        const bytes = await this.#send(path, body, maxBytes, timeoutMs);
+        const bytes = await this.#link.post(path, body, { maxBytes, timeoutMs, signal });
         this.#hasAnswered = true;
         this.bytes += body.length + bytes.length;
-        if (bandwidth) await this.#pace(1_000 * bytes.length / 2 ** 20 / bandwidth);
+        if (bandwidth) {
+          this.#throttle.charge(bytes.length, 8 * 2 ** 20 * bandwidth);
+          await delay(this.#throttle.debtMs, signal);
+        }
         return bytes;
       } catch (error) {
         const pauseMs = RETRY_DELAYS_MS[attempt];
         if (!this.#hasAnswered || signal.aborted || pauseMs === undefined || !isAway(error)) throw error;
-        this.#pool.closeIdle();
         await delay(pauseMs, signal);
       }
     }
-  }
-
-  async #pace(costMs: number): Promise<void> {
-    this.#freeAt = Math.max(this.#freeAt, performance.now() - 1_000) + costMs;
-    await delay(Math.max(0, this.#freeAt - performance.now()), this.#o.signal);
-  }
-
-  async #send(
-    path: string,
-    body: string,
-    maxBytes: number,
-    timeoutMs: number,
-  ): Promise<Uint8Array<ArrayBuffer>> {
-    const { address, credential, signal } = this.#o;
-    const url = `https://${address}/vault${path}`;
-    const headers = {
-      "content-type": JSON_TYPE,
-      ...credential && { [protocol.CREDENTIAL_HEADER]: credential },
-    };
-    const what = msg`the source does not answer at ${address}`;
-    return await exchange(
-      { method: "POST", url, headers: new Headers(), timeoutMs, signal, what },
-      (ended) =>
-        sendRequest(httpsRequest(url, { method: "POST", headers, agent: this.#pool.agent }), body, ended),
-      async (response) => {
-        if (!response.ok) throw refusalOf(await readError(response));
-        return await readBytes(response.body, maxBytes, () => {
-          throw new VirtxError("conflict", msg`the answer of the source is too long`);
-        });
-      },
-    );
   }
 }
 

@@ -13,6 +13,7 @@ import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../../../model/paths.ts";
 import { type Keep, keepTotal } from "../../../../model/storage/retention.ts";
+import { IncomingRequests } from "../../../../peers/incoming_requests.ts";
 import { fetchCa, fingerprintText } from "../../../../peers/other_clusters.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
@@ -49,6 +50,8 @@ export class Vaults {
   readonly puller: Puller;
   readonly receipts: Receipts;
   readonly #site: VaultSite;
+  /** By the ID of the vault. */
+  readonly #requests = new Map<string, IncomingRequests>();
 
   constructor(site: VaultSite, receipts: Receipts = new Receipts(site)) {
     this.#site = site;
@@ -61,6 +64,11 @@ export class Vaults {
       pauses: () => pausesAt(site.clock(), site.inventory, site.backupServices.backupJobs.cached.values()),
     });
     this.puller = new Puller(site);
+  }
+
+  /** The recent requests of one of this cluster's vaults. */
+  requestsOf({ id }: StoredVault): IncomingRequests {
+    return this.#requests.getOrInsertComputed(id, () => new IncomingRequests());
   }
 
   async list(): Promise<readonly Vault[]> {

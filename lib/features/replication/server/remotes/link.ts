@@ -1,39 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { TLSSocket } from "node:tls";
-import { readError } from "../../../../http/answer_error.ts";
-import { httpsRequest, sendRequest } from "../../../../http/node_messages.ts";
-import { readBytes } from "../../../../http/read_bytes.ts";
-import { BYTES_TYPE, JSON_TYPE } from "../../../../http/respond.ts";
-import { exchange } from "../../../../http/transport.ts";
-import { type ErrorCode, errorMessage, isAway, VirtxError } from "../../../../model/error.ts";
-import { connectorTo } from "../../../../peers/other_clusters.ts";
-import { ReadPool } from "../../../../peers/secure_channel.ts";
-import { parseIfJson } from "../../../../std/json.ts";
-import { parse } from "../../../../wire/check.ts";
+import { type ErrorCode, isAway, VirtxError } from "../../../../model/error.ts";
+import { Message, msg } from "../../../../model/message.ts";
+import { ClusterLink } from "../../../../peers/cluster_link.ts";
+import { Throttle } from "../../../../peers/throttle.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { type Delivery, FAST_RATE, LineSpeed } from "../../model/line_speed.ts";
-import {
-  BITRATE_HEADER,
-  COMPRESSED,
-  CREDENTIAL_HEADER,
-  Done,
-  PAUSE_HEADER,
-  REQUEST_HEADER,
-  RequestProgress,
-} from "../../schema/protocol.ts";
-import { STALL_MS, untilStalled } from "./stall.ts";
-import { Throttle } from "./throttle.ts";
-import { Message, msg } from "../../../../model/message.ts";
+import { BITRATE_HEADER, COMPRESSED, CREDENTIAL_HEADER, Done, PAUSE_HEADER } from "../../schema/protocol.ts";
 
 /** The commands that a remote suggests to the cluster that has called it. */
 const FOR_THE_CALLER = /^virtx (vm replicate --keep 0|remote update --address|replica sync)$/;
 const ANSWER_MAX_BYTES = 4 << 20;
 const DEFAULT_TIMEOUT_MS = 600_000;
-const PROBE_MS = 10_000;
-/** A request with less time cannot wait to find out that a NAT has forgotten an idle connection. */
-const OWN_CONNECTION_MS = 2 * STALL_MS;
-/** How many connections a request gets while the remote does not answer on others either. */
-const SILENT_ATTEMPTS = 2;
 
 export interface LinkTarget {
   readonly name: string;
@@ -59,29 +36,36 @@ export interface Payload {
   readonly compressionMs: number;
 }
 
-/**
- * Requests to another cluster. Nothing is sent before the other end has proved to be one of its hosts. The
- * address need not be in the certificate, so there may be NAT between the sites.
- */
+/** Requests to a remote, within its bandwidth limit. */
 export class Link implements Disposable {
   readonly target: LinkTarget;
-  readonly #open: () => TLSSocket;
+  readonly #link: ClusterLink;
   readonly #throttle = new Throttle();
   readonly #speed = new LineSpeed();
-  readonly #pool: ReadPool;
-  /** As of the remote's last answer. 0.4.0 does neither. */
-  #recognisesRepeats: boolean | undefined;
+  /** As of the remote's last answer. 0.4.0 does not. */
   #decompresses = false;
 
   constructor(target: LinkTarget) {
+    const { name, address, authorities, credential } = target;
     this.target = target;
-    this.#open = connectorTo(target.address, target.authorities);
-    this.#pool = new ReadPool(this.#open);
+    this.#link = new ClusterLink({
+      address,
+      authorities,
+      root: "/replication",
+      headers: credential ? { [CREDENTIAL_HEADER]: credential } : {},
+      unanswered: `remote "${name}" does not answer at ${address}`,
+      refusal: (error) => refusalOf(name, error),
+      badAnswer: (reason) => new VirtxError("unreachable", `remote "${name}": ${reason}`),
+      onAnswer: (headers) => {
+        this.#decompresses = headers.get("accept-encoding")?.includes(COMPRESSED) ?? false;
+        this.#throttle.owe(Math.min(DEFAULT_TIMEOUT_MS, Number(headers.get(PAUSE_HEADER))));
+      },
+    });
   }
 
   /** Requests that are under way may finish. */
   [Symbol.dispose](): void {
-    this.#pool.retire();
+    this.#link[Symbol.dispose]();
   }
 
   /** Whether data should be compressed now. */
@@ -127,100 +111,11 @@ export class Link implements Disposable {
     path: string,
     content: object,
     schema: Answer,
-    { timeoutMs = DEFAULT_TIMEOUT_MS, signal, headers: given }: CallOptions = {},
+    { timeoutMs = DEFAULT_TIMEOUT_MS, ...options }: CallOptions = {},
   ): Promise<z.output<Answer>> {
-    const id = crypto.randomUUID();
-    const headers = { ...given, [REQUEST_HEADER]: id };
-    const deadline = performance.now() + timeoutMs;
-    for (let silences = 0; silences < SILENT_ATTEMPTS && performance.now() < deadline;) {
-      signal?.throwIfAborted();
-      const attempt = new AbortController();
-      const abort = (): void => attempt.abort(signal?.reason);
-      signal?.addEventListener("abort", abort);
-      try {
-        const options = {
-          timeoutMs: Math.ceil(deadline - performance.now()),
-          signal: attempt.signal,
-          headers,
-        };
-        const answering = this.#post(path, content, schema, options);
-        if (timeoutMs <= OWN_CONNECTION_MS) return await answering;
-        const outcome = await Promise.race([
-          answering.then((answer) => ({ answer })),
-          untilStalled(() => this.#probe(id, attempt.signal), attempt.signal).then((isReachable) => ({
-            isReachable,
-          })),
-        ]);
-        if ("answer" in outcome) return outcome.answer;
-        silences = outcome.isReachable ? 0 : silences + 1;
-        this.#pool.closeIdle();
-      } finally {
-        signal?.removeEventListener("abort", abort);
-        attempt.abort();
-      }
-    }
-    throw new VirtxError("timeout", `${this.#silence}: new connections make no progress either`);
-  }
-
-  get #silence(): string {
-    return `remote "${this.target.name}" does not answer at ${this.target.address}`;
-  }
-
-  /** For how long a request has been idle at the remote. One that would run it twice counts as busy. */
-  async #probe(id: string, signal: AbortSignal): Promise<number | undefined> {
-    if (this.#recognisesRepeats === false) return 0;
-    try {
-      return (await this.#post(`/requests/${id}`, {}, RequestProgress, { timeoutMs: PROBE_MS, signal }))
-        .idleMs;
-    } catch (error) {
-      if (this.#recognisesRepeats) throw error;
-      return 0;
-    }
-  }
-
-  async #post<Answer extends z.ZodType>(
-    path: string,
-    content: object,
-    schema: Answer,
-    { timeoutMs, signal, headers: given }: CallOptions & { readonly timeoutMs: number },
-  ): Promise<z.output<Answer>> {
-    const { name, address, credential } = this.target;
-    const url = `https://${address}/replication${path}`;
     const body = content instanceof Uint8Array ? content : JSON.stringify(content);
-    const headers = {
-      ...given,
-      "content-type": typeof body === "string" ? JSON_TYPE : BYTES_TYPE,
-      ...credential && { [CREDENTIAL_HEADER]: credential },
-    };
-    const connection = timeoutMs <= OWN_CONNECTION_MS
-      ? { createConnection: this.#open }
-      : { agent: this.#pool.agent };
-    const send = async (ended: AbortSignal): Promise<Response> => {
-      const request = httpsRequest(url, { method: "POST", headers, ...connection });
-      try {
-        return await sendRequest(request, body, ended);
-      } catch (error) {
-        // The server may have closed an idle connection.
-        if (ended.aborted || !this.#pool.isReused(request)) throw error;
-        return await send(ended);
-      }
-    };
-    signal?.throwIfAborted();
-    const outgoing = { method: "POST", url, headers: new Headers(), timeoutMs, signal, what: this.#silence };
-    return await exchange(outgoing, send, async (response) => {
-      if (!response.ok) throw refusalOf(name, await readError(response));
-      this.#recognisesRepeats = response.headers.has(REQUEST_HEADER);
-      this.#decompresses = response.headers.get("accept-encoding")?.includes(COMPRESSED) ?? false;
-      this.#throttle.owe(Math.min(DEFAULT_TIMEOUT_MS, Number(response.headers.get(PAUSE_HEADER))));
-      const bytes = await readBytes(response.body, ANSWER_MAX_BYTES, () => {
-        throw new VirtxError("unreachable", `the answer of remote "${name}" is too long`);
-      });
-      try {
-        return parse(schema, parseIfJson(bytes), "its answer");
-      } catch (cause) {
-        throw new VirtxError("unreachable", `remote "${name}": ${errorMessage(cause)}`, { cause });
-      }
-    });
+    const answer = await this.#link.post(path, body, { ...options, timeoutMs, maxBytes: ANSWER_MAX_BYTES });
+    return this.#link.parse(answer, schema);
   }
 }
 

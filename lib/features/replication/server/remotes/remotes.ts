@@ -10,7 +10,7 @@ import type { Remote, Replication } from "../../schema/objects.ts";
 import { Hello, type Question, StandingSchema } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
 import { isDigestOf } from "../../../../peers/other_clusters.ts";
-import { IncomingRequests } from "./incoming.ts";
+import { RemoteRequests } from "./incoming.ts";
 import { type CallOptions, Link } from "./link.ts";
 
 /** How long a question may take that the remote answers from a record. */
@@ -31,7 +31,7 @@ export class Remotes implements Disposable {
   readonly #site: Site;
   readonly #links = new Map<string, { readonly link: Link; readonly peer: string }>();
   readonly #capabilities = new Map<string, { readonly names: readonly string[]; readonly at: number }>();
-  readonly #incoming = new Map<string, IncomingRequests>();
+  readonly #incoming = new Map<string, RemoteRequests>();
   /** Strangers must not be able to keep the storage busy. */
   readonly #rereads = new RateLimit(5, 1_000);
 
@@ -102,8 +102,8 @@ export class Remotes implements Disposable {
     return link;
   }
 
-  requestsOf({ id }: Remote): IncomingRequests {
-    return this.#incoming.getOrInsertComputed(id, () => new IncomingRequests());
+  requestsOf({ id }: Remote): RemoteRequests {
+    return this.#incoming.getOrInsertComputed(id, () => new RemoteRequests());
   }
 
   async secret(name: string): Promise<string | undefined> {

@@ -19,7 +19,7 @@ import { Digests, Done, Extents } from "../../schema/protocol.ts";
 import type { OpenImage } from "../../../../storage/nbd/images.ts";
 import { compressChunk } from "../remotes/compression.ts";
 import type { Link, Payload } from "../remotes/link.ts";
-import { Throttle } from "../remotes/throttle.ts";
+import { Throttle } from "../../../../peers/throttle.ts";
 import { sha256 } from "../../../../std/sha256.ts";
 import type { DiskChanges } from "./capture.ts";
 import type { SourceState } from "./disks.ts";

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Clock } from "../../../../std/clock.ts";
-import { delay } from "../../../../std/delay.ts";
-import { Mutex } from "../../../../std/mutex.ts";
+import type { Clock } from "../std/clock.ts";
+import { delay } from "../std/delay.ts";
+import { Mutex } from "../std/mutex.ts";
 
 /** A sender may catch up on so much time in which it has sent nothing. */
 const BURST_MS = 1_000;
