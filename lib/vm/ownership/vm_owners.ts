@@ -12,6 +12,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
 import { teamsOf, withTeamsOf } from "../../model/access/teams.ts";
 import type { Scoped, VmScope } from "../../model/access/vm_scope.ts";
+import { ignoring } from "../../model/error.ts";
 import type { CustomField } from "../../model/vm.ts";
 import type { Change } from "../../registry/change.ts";
 import type { VmOwner, VmOwnerRecords } from "../../registry/ownership.ts";
@@ -31,7 +32,6 @@ export interface VmOwnersOptions {
   readonly log: Logger;
 }
 
-/** Reads throw as those of Generations: a record that cannot be read must not revive an earlier owner. */
 export class VmOwners {
   readonly #o: VmOwnersOptions;
   readonly #seen = new Map<string, { readonly generation: number; readonly value: VmOwner | undefined }>();
@@ -40,7 +40,10 @@ export class VmOwners {
     this.#o = options;
   }
 
-  /** What scopes compare for a VM and its data. Undefined if it is gone and has no record. */
+  /**
+   * What scopes compare for a VM and its data. Undefined if it is gone and has no record.
+   * @throws VirtxError storage, conflict: a record that cannot be read must not revive an earlier owner
+   */
   async of(vm: string): Promise<Scoped | undefined> {
     return this.#o.inventory.vm(vm) ?? await this.#read(vm);
   }
@@ -126,7 +129,12 @@ export class VmOwners {
   async #refresh(vms: readonly string[]): Promise<void> {
     if (vms.length === 0) return;
     const changed = await this.#o.records.changed(vms.map((vm) => [vm, this.#seen.get(vm)?.generation ?? 0]));
-    await forEachConcurrently(READS_AT_ONCE, changed, async (vm) => void await this.#read(vm));
+    // One damaged record must not block the lists and quotas of all teams. Its own VM's data stays closed.
+    await forEachConcurrently(
+      READS_AT_ONCE,
+      changed,
+      async (vm) => void await this.#read(vm).catch(ignoring("conflict")),
+    );
   }
 
   async #read(vm: string): Promise<VmOwner | undefined> {

@@ -71,3 +71,12 @@ Deno.test("VmOwners forgets a deleted VM that has left nothing and never changed
   assert.deepEqual(await left(undefined), all, "a pool hangs");
   assert.deepEqual(await left(new Set([KEPT])), [KEPT, MOVED]);
 });
+
+Deno.test("VmOwners refuses a VM with a damaged record, and still lists the others", async () => {
+  await using dir = await TempDir.create();
+  const owners = ownersIn(dir);
+  for (const vm of [KEPT, MOVED]) await owners.follow(deletion(vm, "blue"), false);
+  await Deno.writeTextFile(`${dir.path}/.virtxd/vm-owners/${MOVED}/1.json`, "{");
+  await assert.rejects(owners.of(MOVED), /is not JSON/);
+  assert.equal((await owners.ofAll([KEPT, MOVED])).get(KEPT)?.name, "blue");
+});
