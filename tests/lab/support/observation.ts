@@ -147,7 +147,7 @@ async function findLeftovers(host: LabHost): Promise<string[]> {
   const underWay = [".journal", ".migrations"].flatMap((name) => ["-o", "-path", `/vms/xml/*/${name}/*`]);
   // A kill may leave one temporary sign of life for each host, which its next sign replaces.
   // Those beside the records of owners are removed after an hour (registry/generations.ts).
-  const harmless = ["alive", "vms", "disks", "last-owners"].flatMap((
+  const harmless = ["alive", "vms", "disks", "last-owners", "vm-owners"].flatMap((
     name,
   ) => ["!", "-path", `/vms/.virtxd/${name}/*`]);
   return await find(host, [...harmless, "(", "-name", "*.tmp", ...underWay, ")"]);

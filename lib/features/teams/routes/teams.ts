@@ -68,7 +68,7 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     method: "put",
     summary: "Create a team, or change its scope, grants or quota",
     description: "Without `custom`, its VMs are those with the tag team=NAME. Its members get a change " +
-      "within 5 s, and their consoles close.",
+      "within 5 s.",
     body: { schema: TeamOptionsSchema, example: { scope: { private: true, limits: { vms: 10 } } } },
     headers: IF_NONE_MATCH,
     target: ({ name }) => name,

@@ -91,7 +91,10 @@ async function edit(listed?: Team): Promise<void> {
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /teams")).items),
         words: ["team", ...old ? ["update", name, "--reset-scope"] : ["create", name], ...scopeFlags],
-        effects: [`Scope: ${scopeWords(scope)}.`, !!old?.members.length && "Its members' consoles close."],
+        effects: [
+          `Scope: ${scopeWords(scope)}.`,
+          !!old?.members.length && "Its members get the change within 5 s.",
+        ],
         done: `Team ${name} was saved.`,
       };
     },
