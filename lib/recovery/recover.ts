@@ -19,6 +19,7 @@ import { beginCluster, withSigningAuthority } from "../setup/init.ts";
 import { readCredentials } from "../setup/own_credentials.ts";
 import { awaitCluster } from "../setup/readiness.ts";
 import { Report } from "../setup/report.ts";
+import { restoredAccessNotice, storedAccessList } from "../setup/restored_access.ts";
 import type { SetupOptions } from "../setup/setup_arguments.ts";
 import { onSharedStorage } from "../setup/shared_files.ts";
 import { signHarmlessDefinitions } from "./foreign_definitions.ts";
@@ -56,6 +57,7 @@ export async function recover(request: RecoveryRequest, out: Terminal): Promise<
   // The old hosts have the old key of Serf, and must not find this cluster if they return.
   const backup = request.backup &&
     { ...await withSigningAuthority(request.backup), serfKeys: [newSerfKey()], members: [] };
+  const storage = { list: backup && await storedAccessList(), isCopy: true };
   return await onSharedStorage(async (tree) => {
     const earlier = await readPlan(tree);
     const plan = earlier?.host === host.uuid && earlier.isPrepared
@@ -73,6 +75,9 @@ export async function recover(request: RecoveryRequest, out: Terminal): Promise<
     if (plan.isForeign && credentials) await signHarmlessDefinitions(tree, old, credentials);
     const isWhole = await takeOver(plan, report);
     explain(plan, report);
+    if (backup && credentials) {
+      for (const line of restoredAccessNotice(backup, storage, credentials)) report.line(line);
+    }
     return isWhole;
   });
 }

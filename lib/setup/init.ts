@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { AccessDirectory } from "../access/access_directory.ts";
 import { wasRemoved } from "../access/removal.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Authority } from "../pki/authority.ts";
@@ -25,6 +24,7 @@ import { wasUndone } from "./joint_change.ts";
 import { setUpLeases } from "./lease_setup.ts";
 import { awaitCluster } from "./readiness.ts";
 import type { Report } from "./report.ts";
+import { restoredAccessNotice, storedAccessList } from "./restored_access.ts";
 import { restoredAuthority } from "./restored_authority.ts";
 import { joinAddresses, SERF_FILES } from "./serf_settings.ts";
 import type { SetupOptions } from "./setup_arguments.ts";
@@ -47,11 +47,16 @@ export async function init(options: SetupOptions, report: Report, backup?: Backu
   const plan = await examineHost(options);
   if (!backup && (await isSingleHost() || !await readCredentials())) requireClusterWideLocks();
   report.line(`Setting up ${plan.name} at ${plan.address} as the first host of its cluster`);
+  const storage = { list: backup && await storedAccessList(), isCopy: false };
   const isStarted = await beginCluster(plan, report, {
     backup: backup && await withSigningAuthority(backup),
   });
   if (isStarted) await awaitCluster(1);
   await explain(plan, isStarted, report);
+  const credentials = await readCredentials();
+  if (backup && credentials) {
+    for (const line of restoredAccessNotice(backup, storage, credentials)) report.line(line);
+  }
 }
 
 /** Only a new cluster is refused. One that exists must stay repairable, and `doctor` reports its flaw. */
@@ -118,8 +123,7 @@ async function pauseRenewal({ systemd, undoLast }: SetupTools): Promise<void> {
 
 /** A backup with the authority that signs now. @throws VirtxError conflict if it lacks that; storage */
 export async function withSigningAuthority(backup: Backup): Promise<Backup> {
-  const list = await onSharedStorage((tree) => new AccessDirectory(tree).latest());
-  return { ...backup, authority: restoredAuthority(backup, list ?? "") };
+  return { ...backup, authority: restoredAuthority(backup, await storedAccessList() ?? "") };
 }
 
 /** Writes what the first host had. @throws VirtxError conflict if this host has another authority */
