@@ -41,6 +41,7 @@ import { addMappingOperations, type MappingUseCases } from "./routes/mappings.ts
 import { addMigrationOperations } from "./routes/vms/migrations.ts";
 import { Forwarder } from "./pipeline/forwarder.ts";
 import { RequestPipeline } from "./pipeline/request_pipeline.ts";
+import { Reauthentication } from "./pipeline/reauthentication.ts";
 import { Rights } from "./pipeline/rights.ts";
 import { Routing } from "./pipeline/routing.ts";
 import { addGuestOperations } from "./routes/vms/guests.ts";
@@ -239,7 +240,11 @@ export function createApp(o: ApiOptions): Api {
     guard,
     privacy: new PrivacyGuard({ inventory, unsure, networks, storage, areHostsCurrent }),
     bodies: new BodyReader(o.bodies),
-    rights: new Rights(authentication, { hostUuid, inventory }),
+    rights: new Rights(
+      authentication,
+      { hostUuid, inventory },
+      o.access && new Reauthentication(o.access, clock),
+    ),
     auditing: o.audit?.auditing,
     effectsOf: o.effectsOf,
     storage,

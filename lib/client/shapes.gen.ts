@@ -5,7 +5,7 @@
 import type * as api from "../model/api.gen.ts";
 
 export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, string>>>> = {
-  AccountSession: { id: "string", began: "number", expires: "number", host: "string", address: "string", client: "string", current: "boolean" },
+  AccountSession: { id: "string", began: "number", expires: "number", host: "string", address: "string", client: "string", wrong_codes: "number?", current: "boolean" },
   AddressSet: { name: "string", addresses: "string[]" },
   AddressSetListAnswer: { items: "AddressSet[]" },
   AddressSetObjectListAnswer: { items: "AddressSetObjectListAnswerItem[]" },
@@ -100,7 +100,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   EmptiedTrash: { emptied: "string[]", left: "EmptiedTrashLeftItem[]" },
   EmptiedTrashLeftItem: { id: "string", reason: "string" },
   Enrolled: { token: "string", expires: "number", recovery_codes: "string[]" },
-  EnrolmentOffer: { name: "string", seed: "string", uri: "string" },
+  EnrolmentOffer: { name: "string", seed: "string", uri: "string", keeps_second_factor: "boolean?" },
   ErrorCode: "string",
   Extent: { offset: "number", length: "number" },
   Extents: { items: "Extent[]", next: "number?" },
@@ -199,7 +199,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   ImportedCd: { id: "string?", label: "string?", origin: "string?", path: "string", device: "DiskDevice", bus: "DiskBus", man: "DiskManagement", prov: "DiskProvisioning", size: "number", iops: "number?", bandwidth: "number?", discard: "boolean?", cache: "string?", aio: "string?", iothread: "boolean?", readonly: "boolean?", keep: "boolean?", skip_backup: "boolean?", detect_zeroes: "boolean?", serial: "string?", image: "string?", source: "string?", linked: "boolean?", backup: "string?" },
   ImportedNic: { id: "string?", label: "string?", model: "NetModel", mac: "string", link: "string?", vlan: "number?", trunk: "number[]?", mtu: "number?", bandwidth: "number?", queues: "number?", ip: "string?", extra_ips: "string[]?", firewall: "string[]?", network: "string" },
   Invitation: { token: "string", address: "string", expires: "number" },
-  InvitedUser: { id: "string", name: "string", role: "Role", scope: "TokenScope?", team: "string?", state: "string", created: "number", by: "string", last_login: "number?", invitation: "string", origin: "string", expires: "number" },
+  InvitedUser: { id: "string", name: "string", role: "Role", scope: "TokenScope?", team: "string?", disabled: "boolean?", state: "string", created: "number", by: "string", last_login: "number?", wrong_codes: "number?", locked: "boolean?", invitation: "string", origin: "string", expires: "number" },
   IscsiDiscovery: { host: "string", initiator: "string", items: "IscsiDiscoveryItem[]", closed: "IscsiDiscoveryClosedItem[]", missing: "IscsiDiscoveryMissingItem[]" },
   IscsiDiscoveryClosedItem: { target: "string", reason: "string" },
   IscsiDiscoveryItem: { path: "string", name: "string", size: "number", refusal: "string", vms: "string[]" },
@@ -223,10 +223,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   LibvirtDomainsItem: { uuid: "string", libvirtname: "string" },
   LogLevelOption: { level: "string" },
   LogTail: { source: "string", lines: "string[]" },
-  Login: { token: "string", expires: "number" },
+  Login: { token: "string", expires: "number", wrong_codes: "number?" },
   LoginAttempt: { url: "string", state: "string", nonce: "string", verifier: "string" },
   LoginLink: { origin: "string", code: "string", expires: "number" },
-  LoginPolicy: { accounts: "boolean", second_factor: "boolean" },
+  LoginPolicy: { accounts: "boolean", second_factor: "boolean", reauthentication: "boolean?", strict_codes: "boolean?", sso_second_factor: "string[]?" },
   ManagedNetwork: { driver: "string", uplink: "string", uplinks: "string{}", vlan: "number", mtu: "number", subnet: "string", subnet6: "string", range: "string", gateways: "string[]", dns: "string[]", nat: "boolean", reach: "string[]", guard: "boolean", users: "string[]", firewall: "string?", routed: "string[]?", forward_ports: "string[]?", nat_addresses: "string[]?", name: "string", id: "number", isolated: "string[]", bridge: "string" },
   MappingList: { items: "MappingListItem[]" },
   MappingListItem: { name: "string", kind: "string", source: "string", identity: "string", problem: "string?" },
@@ -283,7 +283,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   OvaProposal: { restore_domain: "boolean?", datastores: "string{}?", locks: "string[]?", obstacles: "OvaObstacle[]?", live: "boolean?", vmdef: "Vmdef", warnings: "string[]", warnings_fields: "MessageFields[]?", path: "string?", cds: "ImportedCd[]?", nics: "ImportedNic[]?", uuid: "string?", environment: "OvfProperties?" },
   OvfProperties: { id: "string", iso: "boolean", properties: "OvfProperty[]" },
   OvfProperty: { key: "string", value: "string", label: "string", type: "string", qualifiers: "string", configurable: "boolean", password: "boolean" },
-  OwnAccount: { name: "string", recovery_codes: "number", sessions: "AccountSession[]" },
+  OwnAccount: { name: "string", recovery_codes: "number", wrong_codes: "number?", sessions: "AccountSession[]" },
   PendingChange: { field: "string", what: "string" },
   Pool: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolWipe?", volumes: "PoolVolume[]?", failed_check: "FailedPoolCheck?", backups_only: "boolean?", encryption: "string?", hosts: "PoolOnHost[]", vms: "string[]" },
   PoolAnswer: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolAnswerWipe?", volumes: "PoolAnswerVolume[]?", failed_check: "FailedPoolCheck?", backups_only: "boolean?", encryption: "string?", hosts: "PoolOnHost[]", vms: "string[]", missing: "PoolAnswerMissingItem[]" },
@@ -323,6 +323,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RebalancingMove: { vm: "string", name: "string", source: "string", target: "string", live: "boolean", sent: "number", gain: "string" },
   RebootedHost: { host: "string", name: "string", state: "string", previous: "number?" },
   Recertification: { phase: "string", waiting: "string[]", signsFrom: "number", fingerprint: "string" },
+  RecoveryCodes: { recovery_codes: "string[]" },
   Remedy: { action: "string", role: "string", text: "string", command: "string", uuid: "string?" },
   Remote: { name: "string", state: "string", error: "string", error_fields: "MessageFields?", address: "string", host: "string", pool: "string", quota: "number", bitrate: "number?", share: "string?", peershare: "string?", acceptsmemory: "boolean?", trashdays: "number?", peertrashdays: "number?", sending: "number", receiving: "number", hosts: "RemoteHost[]", downuntil: "number", selections: "RemoteSelection[]" },
   RemoteHost: { name: "string", fenced: "boolean" },
@@ -409,8 +410,10 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   UploadedFile: { name: "string", size: "number", complete: "boolean" },
   Usage: { cpu: "number", memory: "number", read: "number", written: "number", received: "number", sent: "number" },
   UsageHistory: { range: "string", step: "number", ts: "number[]", cpu: "number|null[]", memory: "number|null[]", read: "number|null[]", written: "number|null[]", received: "number|null[]", sent: "number|null[]", memoryinuse: "number|null[]?", guestmemory: "number|null[]?", readiops: "number|null[]?", writeiops: "number|null[]?", readlatency: "number|null[]?", writelatency: "number|null[]?" },
-  UserAccount: { id: "string", name: "string", role: "Role", scope: "TokenScope?", team: "string?", state: "string", created: "number", by: "string", last_login: "number?" },
+  UserAccount: { id: "string", name: "string", role: "Role", scope: "TokenScope?", team: "string?", disabled: "boolean?", state: "string", created: "number", by: "string", last_login: "number?", wrong_codes: "number?", locked: "boolean?" },
   UserAccountList: { items: "UserAccount[]" },
+  UserCredential: { id: "string", name: "string", role: "Role", expires: "number" },
+  UserCredentials: { tokens: "UserCredential[]", invitations: "UserCredential[]" },
   UserDataDigest: { id: "string", sha256: "string" },
   Vault: { name: "string", role: "string", state: "string", error: "string", pulled: "number", vms: "number", invited: "number?", source: "VaultSource?" },
   VaultInvitation: { token: "string", address: "string", expires: "number" },
@@ -673,12 +676,15 @@ export const ANSWERS: { readonly [Route in keyof api.Routes]?: string } = {
   "POST /users": "InvitedUser",
   "GET /users": "UserAccountList",
   "GET /users/{name}": "UserAccount",
+  "GET /users/{name}/credentials": "UserCredentials",
   "POST /users/{name}/reset": "InvitedUser",
   "GET /login/policy": "LoginPolicy",
   "POST /login": "Login",
   "POST /enrolment/seed": "EnrolmentOffer",
   "POST /enrolment": "Enrolled",
   "GET /account": "OwnAccount",
+  "POST /account/seed": "EnrolmentOffer",
+  "POST /account/recovery-codes": "RecoveryCodes",
 };
 
 export interface Shapes {
@@ -699,10 +705,10 @@ export interface Shapes {
   OffsiteBackup: api.OffsiteBackup; OffsiteBackupList: api.OffsiteBackupList; Oidc: api.Oidc; OidcClient: api.OidcClient; OidcDeviceAnswer: api.OidcDeviceAnswer; OidcGroup: api.OidcGroup; OidcRoles: api.OidcRoles; OmittedFile: api.OmittedFile; OpenApiAnswer: api.OpenApiAnswer; Operation: api.Operation; OperationList: api.OperationList; OperationListMissingItem: api.OperationListMissingItem; OperationObject: api.OperationObject; OperationProgress: api.OperationProgress; OutdatedVm: api.OutdatedVm; OvaObstacle: api.OvaObstacle; OvaProposal: api.OvaProposal; OvfProperties: api.OvfProperties; OvfProperty: api.OvfProperty; OwnAccount: api.OwnAccount;
   PendingChange: api.PendingChange; Pool: api.Pool; PoolAnswer: api.PoolAnswer; PoolAnswerMissingItem: api.PoolAnswerMissingItem; PoolAnswerVolume: api.PoolAnswerVolume; PoolAnswerWipe: api.PoolAnswerWipe; PoolCheck: api.PoolCheck; PoolFile: api.PoolFile; PoolFileList: api.PoolFileList; PoolFileListKind: api.PoolFileListKind; PoolForecast: api.PoolForecast; PoolHistory: api.PoolHistory; PoolList: api.PoolList; PoolListMissingItem: api.PoolListMissingItem; PoolListPausedItem: api.PoolListPausedItem; PoolOnHost: api.PoolOnHost; PoolVerdict: api.PoolVerdict; PoolVolume: api.PoolVolume; PoolWarning: api.PoolWarning; PoolWipe: api.PoolWipe; PortForward: api.PortForward; PortForwardListAnswer: api.PortForwardListAnswer; PortForwardObjectListAnswer: api.PortForwardObjectListAnswer; PortForwardObjectListAnswerItem: api.PortForwardObjectListAnswerItem; Problem: api.Problem; ProblemError: api.ProblemError; ProblemLibvirt: api.ProblemLibvirt; PrometheusTarget: api.PrometheusTarget; PrometheusTargetLabels: api.PrometheusTargetLabels;
   Quota: api.Quota; QuotaLimits: api.QuotaLimits; QuotaSpace: api.QuotaSpace; QuotaUsage: api.QuotaUsage;
-  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; RebootedHost: api.RebootedHost; Recertification: api.Recertification; Remedy: api.Remedy; Remote: api.Remote; RemoteHost: api.RemoteHost; RemoteInvitation: api.RemoteInvitation; RemoteList: api.RemoteList; RemoteLogin: api.RemoteLogin; RemoteObjectListAnswer: api.RemoteObjectListAnswer; RemoteObjectListAnswerItem: api.RemoteObjectListAnswerItem; RemoteOverview: api.RemoteOverview; RemoteSelection: api.RemoteSelection; RemoteSelectionSelector: api.RemoteSelectionSelector; RemoteSelectionSelectorCustom: api.RemoteSelectionSelectorCustom; RemoteSelectionSettings: api.RemoteSelectionSettings; RemoteShareList: api.RemoteShareList; RemoteShareListItem: api.RemoteShareListItem; RemoteVm: api.RemoteVm; RemoteVmList: api.RemoteVmList; Replica: api.Replica; ReplicaList: api.ReplicaList; ReplicaPoint: api.ReplicaPoint; ReplicaSynced: api.ReplicaSynced; ReplicaTested: api.ReplicaTested; ReplicaVerified: api.ReplicaVerified; ReplicationObjectListAnswer: api.ReplicationObjectListAnswer; ReplicationObjectListAnswerItem: api.ReplicationObjectListAnswerItem; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; RollingReboot: api.RollingReboot; RollingRebootPlan: api.RollingRebootPlan; RollingRebootPlanHost: api.RollingRebootPlanHost; RollingRebootPlanHostVm: api.RollingRebootPlanHostVm; Runstate: api.Runstate;
+  Ranking: api.Ranking; Ready: api.Ready; Rebalancing: api.Rebalancing; RebalancingMove: api.RebalancingMove; RebootedHost: api.RebootedHost; Recertification: api.Recertification; RecoveryCodes: api.RecoveryCodes; Remedy: api.Remedy; Remote: api.Remote; RemoteHost: api.RemoteHost; RemoteInvitation: api.RemoteInvitation; RemoteList: api.RemoteList; RemoteLogin: api.RemoteLogin; RemoteObjectListAnswer: api.RemoteObjectListAnswer; RemoteObjectListAnswerItem: api.RemoteObjectListAnswerItem; RemoteOverview: api.RemoteOverview; RemoteSelection: api.RemoteSelection; RemoteSelectionSelector: api.RemoteSelectionSelector; RemoteSelectionSelectorCustom: api.RemoteSelectionSelectorCustom; RemoteSelectionSettings: api.RemoteSelectionSettings; RemoteShareList: api.RemoteShareList; RemoteShareListItem: api.RemoteShareListItem; RemoteVm: api.RemoteVm; RemoteVmList: api.RemoteVmList; Replica: api.Replica; ReplicaList: api.ReplicaList; ReplicaPoint: api.ReplicaPoint; ReplicaSynced: api.ReplicaSynced; ReplicaTested: api.ReplicaTested; ReplicaVerified: api.ReplicaVerified; ReplicationObjectListAnswer: api.ReplicationObjectListAnswer; ReplicationObjectListAnswerItem: api.ReplicationObjectListAnswerItem; Rescan: api.Rescan; RescanItem: api.RescanItem; RestoreVerdict: api.RestoreVerdict; RestoredDisk: api.RestoredDisk; RestoredVm: api.RestoredVm; Role: api.Role; RollingReboot: api.RollingReboot; RollingRebootPlan: api.RollingRebootPlan; RollingRebootPlanHost: api.RollingRebootPlanHost; RollingRebootPlanHostVm: api.RollingRebootPlanHostVm; Runstate: api.Runstate;
   Samples: api.Samples; ScheduleRuns: api.ScheduleRuns; SearchResult: api.SearchResult; SearchResults: api.SearchResults; Secret: api.Secret; SecretComparison: api.SecretComparison; SecretList: api.SecretList; SecretListItem: api.SecretListItem; SecureBootStatus: api.SecureBootStatus; SecureCheck: api.SecureCheck; ServerOverview: api.ServerOverview; ServerOverviewProblem: api.ServerOverviewProblem; ServerOverviewVm: api.ServerOverviewVm; Snapshot: api.Snapshot; SnapshotJob: api.SnapshotJob; SnapshotJobKeep: api.SnapshotJobKeep; SnapshotJobList: api.SnapshotJobList; SnapshotJobObjectListAnswer: api.SnapshotJobObjectListAnswer; SnapshotJobObjectListAnswerItem: api.SnapshotJobObjectListAnswerItem; SnapshotJobSelector: api.SnapshotJobSelector; SnapshotJobSelectorCustom: api.SnapshotJobSelectorCustom; SnapshotList: api.SnapshotList; Sparsified: api.Sparsified; StackMembers: api.StackMembers; StackMembersItem: api.StackMembersItem;
   Team: api.Team; TeamList: api.TeamList; TeamMember: api.TeamMember; Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
-  UnlistedSnapshots: api.UnlistedSnapshots; UnrestorableBackup: api.UnrestorableBackup; UnsearchedPart: api.UnsearchedPart; Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory; UserAccount: api.UserAccount; UserAccountList: api.UserAccountList; UserDataDigest: api.UserDataDigest;
+  UnlistedSnapshots: api.UnlistedSnapshots; UnrestorableBackup: api.UnrestorableBackup; UnsearchedPart: api.UnsearchedPart; Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory; UserAccount: api.UserAccount; UserAccountList: api.UserAccountList; UserCredential: api.UserCredential; UserCredentials: api.UserCredentials; UserDataDigest: api.UserDataDigest;
   Vault: api.Vault; VaultInvitation: api.VaultInvitation; VaultList: api.VaultList; VaultObjectListAnswer: api.VaultObjectListAnswer; VaultObjectListAnswerItem: api.VaultObjectListAnswerItem; VaultPullResult: api.VaultPullResult; VaultSource: api.VaultSource; VaultSourceKeep: api.VaultSourceKeep; VaultSourceSelector: api.VaultSourceSelector; VaultSourceSelectorCustom: api.VaultSourceSelectorCustom; VaultVm: api.VaultVm; VaultVmIncomplete: api.VaultVmIncomplete; VaultVmList: api.VaultVmList; Vm: api.Vm; VmBottlenecks: api.VmBottlenecks; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmFormerPath: api.VmFormerPath; VmIsolation: api.VmIsolation; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmMetrics: api.VmMetrics; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
   Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

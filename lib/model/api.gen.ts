@@ -4,7 +4,7 @@
 // UPDATE_GOLDEN=1 deno test --allow-all --no-check tests/unit/api/openapi_test.ts
 import type { Vmdef } from "./vm.ts";
 
-export interface AccountSession { readonly id: string; readonly began: number; readonly expires: number; readonly host: string; readonly address: string; readonly client: string; readonly current: boolean }
+export interface AccountSession { readonly id: string; readonly began: number; readonly expires: number; readonly host: string; readonly address: string; readonly client: string; readonly wrong_codes?: number | undefined; readonly current: boolean }
 export interface AddressSet { readonly name: string; readonly addresses: readonly string[] }
 export interface AddressSetListAnswer { readonly items: readonly AddressSet[] }
 export interface AddressSetObjectListAnswer { readonly items: readonly AddressSetObjectListAnswerItem[] }
@@ -15,6 +15,7 @@ export interface AuditCopy { readonly id: string; readonly host: string; readonl
 export interface AuditCopyList { readonly items: readonly AuditCopy[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly origin?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly name?: string | undefined; readonly vm?: string | undefined; readonly action?: string | undefined; readonly warning?: string | undefined; readonly parameters?: Readonly<Record<string, unknown>> | undefined; readonly before?: Readonly<Record<string, unknown>> | undefined; readonly after?: Readonly<Record<string, unknown>> | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
+export interface AuthenticatorChange { readonly password: string; readonly passcode: string; readonly seed: string; readonly new_passcode: string }
 export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly charged?: BackupCharged | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly partial?: boolean | undefined; readonly omitted_files?: readonly OmittedFile[] | undefined; readonly flaw: string; readonly doubt?: string | undefined; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined; readonly test?: BackupTest | undefined; readonly protected?: boolean | undefined; readonly description?: string | undefined; readonly pulled?: BackupPulled | undefined }
 export interface BackupAdoption { readonly adopted: number }
 export interface BackupAdoptionOptions { readonly writer?: string | undefined; readonly vm?: string | undefined }
@@ -131,8 +132,8 @@ export interface EffectVm { readonly name: string; readonly uuid?: string | unde
 export interface EmptiedTrash { readonly emptied: readonly string[]; readonly left: readonly EmptiedTrashLeftItem[] }
 export interface EmptiedTrashLeftItem { readonly id: string; readonly reason: string }
 export interface Enrolled { readonly token: string; readonly expires: number; readonly recovery_codes: readonly string[] }
-export interface Enrolment { readonly invitation: string; readonly password: string; readonly seed: string; readonly passcode: string }
-export interface EnrolmentOffer { readonly name: string; readonly seed: string; readonly uri: string }
+export interface Enrolment { readonly invitation: string; readonly password: string; readonly seed?: string | undefined; readonly passcode: string }
+export interface EnrolmentOffer { readonly name: string; readonly seed: string; readonly uri: string; readonly keeps_second_factor?: boolean | undefined }
 export interface EnrolmentRequest { readonly invitation: string }
 export type ErrorCode = string;
 export interface Extent { readonly offset: number; readonly length: number }
@@ -250,7 +251,7 @@ export interface ImportVerdict { readonly host: string; readonly name: string; r
 export interface ImportedCd { readonly id?: string | undefined; readonly label?: string | undefined; readonly origin?: string | undefined; readonly path: string; readonly device: DiskDevice; readonly bus: DiskBus; readonly man: DiskManagement; readonly prov: DiskProvisioning; readonly size: number; readonly iops?: number | undefined; readonly bandwidth?: number | undefined; readonly discard?: boolean | undefined; readonly cache?: "none" | "directsync" | "writethrough" | "writeback" | undefined; readonly aio?: "auto" | "io_uring" | "native" | "threads" | undefined; readonly iothread?: boolean | undefined; readonly readonly?: boolean | undefined; readonly keep?: boolean | undefined; readonly skip_backup?: boolean | undefined; readonly detect_zeroes?: boolean | undefined; readonly serial?: string | undefined; readonly image?: string | undefined; readonly source?: string | undefined; readonly linked?: boolean | undefined; readonly backup?: string | undefined }
 export interface ImportedNic { readonly id?: string | undefined; readonly label?: string | undefined; readonly model: NetModel; readonly mac: string; readonly link?: "up" | "down" | undefined; readonly vlan?: number | undefined; readonly trunk?: readonly number[] | undefined; readonly mtu?: number | undefined; readonly bandwidth?: number | undefined; readonly queues?: number | undefined; readonly ip?: string | undefined; readonly extra_ips?: readonly string[] | undefined; readonly firewall?: readonly string[] | undefined; readonly network: string }
 export interface Invitation { readonly token: string; readonly address: string; readonly expires: number }
-export interface InvitedUser { readonly id: string; readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined; readonly team?: string | undefined; readonly state: "active" | "invited" | "expired"; readonly created: number; readonly by: string; readonly last_login?: number | undefined; readonly invitation: string; readonly origin: string; readonly expires: number }
+export interface InvitedUser { readonly id: string; readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined; readonly team?: string | undefined; readonly disabled?: boolean | undefined; readonly state: "active" | "invited" | "expired" | "disabled"; readonly created: number; readonly by: string; readonly last_login?: number | undefined; readonly wrong_codes?: number | undefined; readonly locked?: boolean | undefined; readonly invitation: string; readonly origin: string; readonly expires: number }
 export interface IscsiDiscovery { readonly host: string; readonly initiator: string; readonly items: readonly IscsiDiscoveryItem[]; readonly closed: readonly IscsiDiscoveryClosedItem[]; readonly missing: readonly IscsiDiscoveryMissingItem[] }
 export interface IscsiDiscoveryClosedItem { readonly target: string; readonly reason: string }
 export interface IscsiDiscoveryItem { readonly path: string; readonly name: string; readonly size: number; readonly refusal: string; readonly vms: readonly string[] }
@@ -282,14 +283,15 @@ export interface LibvirtDomains { readonly items: readonly LibvirtDomainsItem[] 
 export interface LibvirtDomainsItem { readonly uuid: string; readonly libvirtname: string }
 export interface LogLevelOption { readonly level: "debug" | "info" | "warn" | "error" }
 export interface LogTail { readonly source: "journal" | "memory" | "file"; readonly lines: readonly string[] }
-export interface Login { readonly token: string; readonly expires: number }
+export interface Login { readonly token: string; readonly expires: number; readonly wrong_codes?: number | undefined }
 export interface LoginAttempt { readonly url: string; readonly state: string; readonly nonce: string; readonly verifier: string }
 export interface LoginCallback { readonly query: string; readonly state: string; readonly nonce: string; readonly verifier: string }
 export interface LoginCode { readonly code: string }
+export interface LoginFactors { readonly password: string; readonly passcode: string }
 export interface LoginLink { readonly origin: string; readonly code: string; readonly expires: number }
 export interface LoginOptions { readonly name: string; readonly password: string; readonly passcode: string }
-export interface LoginPolicy { readonly accounts: boolean; readonly second_factor: boolean }
-export interface LoginPolicyOptions { readonly second_factor: boolean }
+export interface LoginPolicy { readonly accounts: boolean; readonly second_factor: boolean; readonly reauthentication?: boolean | undefined; readonly strict_codes?: boolean | undefined; readonly sso_second_factor?: readonly string[] | undefined }
+export interface LoginPolicyOptions { readonly second_factor?: boolean | undefined; readonly reauthentication?: boolean | undefined; readonly strict_codes?: boolean | undefined; readonly sso_second_factor?: readonly string[] | undefined }
 export interface ManagedNetwork { readonly driver: "overlay" | "vlan" | "bridge"; readonly uplink: string; readonly uplinks: Readonly<Record<string, string>>; readonly vlan: number; readonly mtu: number; readonly subnet: string; readonly subnet6: string; readonly range: string; readonly gateways: readonly string[]; readonly dns: readonly string[]; readonly nat: boolean; readonly reach: readonly string[]; readonly guard: boolean; readonly users: readonly string[]; readonly firewall?: string | undefined; readonly routed?: readonly ("ipv4" | "ipv6")[] | undefined; readonly forward_ports?: readonly string[] | undefined; readonly nat_addresses?: readonly string[] | undefined; readonly name: string; readonly id: number; readonly isolated: readonly string[]; readonly bridge: string }
 export interface Mapping { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string }
 export interface MappingList { readonly items: readonly MappingListItem[] }
@@ -364,7 +366,7 @@ export interface OvfEnvironment { readonly id: string; readonly properties: read
 export interface OvfProperties { readonly id: string; readonly iso: boolean; readonly properties: readonly OvfProperty[] }
 export interface OvfProperty { readonly key: string; readonly value: string; readonly label: string; readonly type: string; readonly qualifiers: string; readonly configurable: boolean; readonly password: boolean }
 export interface OvfValue { readonly key: string; readonly value: string }
-export interface OwnAccount { readonly name: string; readonly recovery_codes: number; readonly sessions: readonly AccountSession[] }
+export interface OwnAccount { readonly name: string; readonly recovery_codes: number; readonly wrong_codes?: number | undefined; readonly sessions: readonly AccountSession[] }
 export interface PasswordChange { readonly password: string; readonly passcode: string; readonly new_password: string }
 export interface PendingChange { readonly field: string; readonly what: string }
 export interface PlacementRankOptions { readonly vmdef: Vmdef; readonly replaces?: string | undefined }
@@ -411,6 +413,7 @@ export interface RebalancingLimits { readonly moves?: number | undefined; readon
 export interface RebalancingMove { readonly vm: string; readonly name: string; readonly source: string; readonly target: string; readonly live: boolean; readonly sent: number; readonly gain: string }
 export interface RebootedHost { readonly host: string; readonly name: string; readonly state: "waiting" | "starting" | "draining" | "rebooting" | "resuming" | "done" | "failed"; readonly previous?: number | undefined }
 export interface Recertification { readonly phase: "none" | "trust" | "renew" | "forget"; readonly waiting: readonly string[]; readonly signsFrom: number; readonly fingerprint: string }
+export interface RecoveryCodes { readonly recovery_codes: readonly string[] }
 export interface Remedy { readonly action: string; readonly role: string; readonly text: string; readonly command: string; readonly uuid?: string | undefined }
 export interface Remote { readonly name: string; readonly state: "invited" | "online" | "unreachable"; readonly error: string; readonly error_fields?: MessageFields | undefined; readonly address: string; readonly host: string; readonly pool: string; readonly quota: number; readonly bitrate?: number | undefined; readonly share?: "viewer" | "operator" | "admin" | undefined; readonly peershare?: "viewer" | "operator" | "admin" | undefined; readonly acceptsmemory?: boolean | undefined; readonly trashdays?: number | undefined; readonly peertrashdays?: number | undefined; readonly sending: number; readonly receiving: number; readonly hosts: readonly RemoteHost[]; readonly downuntil: number; readonly selections: readonly RemoteSelection[] }
 export interface RemoteAddOptions { readonly quota?: number | undefined; readonly bitrate?: number | undefined; readonly trashdays?: number | undefined; readonly acceptsmemory?: boolean | undefined; readonly pool?: string | undefined; readonly host?: string | undefined; readonly token: string; readonly address: string; readonly ownaddress?: string | undefined }
@@ -540,11 +543,13 @@ export interface Upload { readonly path: string; readonly files: readonly Upload
 export interface UploadedFile { readonly name: string; readonly size: number; readonly complete: boolean }
 export interface Usage { readonly cpu: number; readonly memory: number; readonly read: number; readonly written: number; readonly received: number; readonly sent: number }
 export interface UsageHistory { readonly range: "hour" | "day" | "week" | "month" | "year"; readonly step: number; readonly ts: readonly number[]; readonly cpu: readonly (number | null)[]; readonly memory: readonly (number | null)[]; readonly read: readonly (number | null)[]; readonly written: readonly (number | null)[]; readonly received: readonly (number | null)[]; readonly sent: readonly (number | null)[]; readonly memoryinuse?: readonly (number | null)[] | undefined; readonly guestmemory?: readonly (number | null)[] | undefined; readonly readiops?: readonly (number | null)[] | undefined; readonly writeiops?: readonly (number | null)[] | undefined; readonly readlatency?: readonly (number | null)[] | undefined; readonly writelatency?: readonly (number | null)[] | undefined }
-export interface UserAccount { readonly id: string; readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined; readonly team?: string | undefined; readonly state: "active" | "invited" | "expired"; readonly created: number; readonly by: string; readonly last_login?: number | undefined }
+export interface UserAccount { readonly id: string; readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined; readonly team?: string | undefined; readonly disabled?: boolean | undefined; readonly state: "active" | "invited" | "expired" | "disabled"; readonly created: number; readonly by: string; readonly last_login?: number | undefined; readonly wrong_codes?: number | undefined; readonly locked?: boolean | undefined }
 export interface UserAccountList { readonly items: readonly UserAccount[] }
+export interface UserCredential { readonly id: string; readonly name: string; readonly role: Role; readonly expires: number }
+export interface UserCredentials { readonly tokens: readonly UserCredential[]; readonly invitations: readonly UserCredential[] }
 export interface UserDataDigest { readonly id: string; readonly sha256: string }
-export interface UserInviteOptions { readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined; readonly team?: string | undefined }
-export interface UserUpdateOptions { readonly role?: Role | undefined; readonly scope?: UserUpdateOptionsScope | undefined; readonly reset_scope?: boolean | undefined; readonly team?: string | undefined }
+export interface UserInviteOptions { readonly name: string; readonly role: Role; readonly scope?: TokenScope | undefined; readonly team?: string | undefined; readonly disabled?: boolean | undefined }
+export interface UserUpdateOptions { readonly role?: Role | undefined; readonly scope?: UserUpdateOptionsScope | undefined; readonly reset_scope?: boolean | undefined; readonly team?: string | undefined; readonly disabled?: boolean | undefined }
 export interface UserUpdateOptionsScope { readonly name?: string | undefined; readonly custom?: UserUpdateOptionsScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: UserUpdateOptionsScopeLimits | undefined; readonly private?: boolean | undefined; readonly networks?: readonly string[] | undefined; readonly firewalls?: readonly string[] | undefined; readonly file_restore?: boolean | undefined }
 export interface UserUpdateOptionsScopeCustom { readonly name: string; readonly value: string }
 export interface UserUpdateOptionsScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
@@ -1000,8 +1005,13 @@ export interface Routes {
   "GET /users": { answer: UserAccountList };
   "GET /users/{name}": { name: string; answer: UserAccount };
   "PUT /users/{name}": { name: string; body: UserUpdateOptions; answer: unknown };
-  "DELETE /users/{name}": { name: string; answer: unknown };
-  "POST /users/{name}/reset": { name: string; answer: InvitedUser };
+  "DELETE /users/{name}": { name: string; query?: { revoke?: boolean }; answer: unknown };
+  "GET /users/{name}/credentials": { name: string; answer: UserCredentials };
+  "POST /users/{name}/disable": { name: string; answer: unknown };
+  "POST /users/{name}/enable": { name: string; answer: unknown };
+  "DELETE /users/{name}/sessions": { name: string; answer: unknown };
+  "DELETE /login/sessions": { answer: unknown };
+  "POST /users/{name}/reset": { name: string; query?: { keep_second_factor?: boolean }; answer: InvitedUser };
   "PUT /login/policy": { body: LoginPolicyOptions; answer: unknown };
   "GET /login/policy": { answer: LoginPolicy };
   "POST /login": { body: LoginOptions; answer: Login };
@@ -1009,5 +1019,8 @@ export interface Routes {
   "POST /enrolment": { body: Enrolment; answer: Enrolled };
   "GET /account": { answer: OwnAccount };
   "PUT /account/password": { body: PasswordChange; answer: unknown };
+  "POST /account/seed": { answer: EnrolmentOffer };
+  "PUT /account/authenticator": { body: AuthenticatorChange; answer: unknown };
+  "POST /account/recovery-codes": { body: LoginFactors; answer: RecoveryCodes };
   "DELETE /account/sessions/{name}": { name: string; answer: unknown };
 }

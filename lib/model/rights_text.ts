@@ -17,7 +17,8 @@ const QUOTAS: ReadonlyMap<string, string> = new Map([
 /** @param names those of one holder's effects of one kind */
 export function rightsSentence(holder: string, kind: string, names: readonly string[]): string {
   const [, noun = "", name = ""] = /^(\w+):(.*)/s.exec(holder) ?? [];
-  const who = noun === "" ? "anybody with a token" : `${HOLDERS.get(noun) ?? noun} "${name}"`;
+  const anybody = holder === "sso" ? "any SSO user" : "anybody with a token";
+  const who = noun === "" ? anybody : `${HOLDERS.get(noun) ?? noun} "${name}"`;
   return `${who} ${rightText(kind, names)}`;
 }
 
@@ -50,6 +51,10 @@ function rightText(kind: string, names: readonly string[]): string {
       return "may restore single files, which hosts read from backups as root";
     case "web-ui":
       return "may use the web UI without a second factor";
+    case "granting":
+      return "of the role admin may grant access, without a recent login";
+    case "sso-login":
+      return "may log in with less proof of a second factor";
     default:
       return `gains a right of the kind ${kind}`;
   }

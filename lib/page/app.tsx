@@ -73,11 +73,12 @@ export function App({ features }: WithFeatures) {
   useLayoutEffect(() => void (state === "signed-out" && closeDialog()), [state]);
   if (state === "connecting") return null;
   const isConsole = section === "vms" && (tab === "screen" || tab === "serial");
+  const isSigningIn = features.some(({ isSignInLink }) => isSignInLink?.(place.value.hash));
   const loadAdvice = async () => (await others()).adviceView(await loadSiteMap(features));
   return (
     <div class={state}>
       <AdviceLoader.Provider value={loadAdvice}>
-        {state === "signed-out"
+        {state === "signed-out" || isSigningIn
           ? <Login features={features} />
           : isConsole
           ? <Console uuid={uuid} kind={tab} notes={<LinkNotes />} />

@@ -342,6 +342,10 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce("POST /users", { name: "ada", role: "viewer" }, /token_exists/);
     await passes("PUT /users/ada", { role: "operator" });
     await passes("POST /users/ada/reset", null);
+    await passes("POST /users/ada/disable", null);
+    await passes("POST /users/ada/enable", null);
+    await passes("DELETE /users/ada/sessions", null);
+    await passes("DELETE /login/sessions", null);
     await passesOnce("DELETE /users/ada", null, /no_such_user/);
     await passes("PUT /login/policy", { second_factor: true });
     await fails("DELETE /account/sessions/all", null, /no_such_user/);

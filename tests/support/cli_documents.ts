@@ -263,7 +263,10 @@ user get ada => name=ada
 user update ada --tag team=blue => 0.name=ada
 user list => 0.name=ada 0.scope.custom.value=blue 0.last_login=null
 user reset ada => url
-user policy --second-factor no => second_factor=false
+user disable ada => 0.name=ada 0.result=disabled
+user enable ada => 0.name=ada 0.result=enabled
+user logout ada => 0.name=ada
+user policy --second-factor no => second_factor=false strict_codes=false
 user delete ada => 0.name=ada
 token create ci => token
 whoami => name=local role=admin scope=null
@@ -354,6 +357,11 @@ export const SCENE_CASES = {
   "vm ip": { file: "lab/features/networks/networks_test.ts", checks: "name=db address=10.77.0.9" },
   "session list": { file: "lab/features/accounts/page_login_test.ts", checks: "length=2 0.current=true" },
   "session end": { file: "lab/features/accounts/page_login_test.ts", checks: "0.name" },
+  "user authenticator": { file: "lab/features/accounts/page_login_test.ts", checks: "0.name=ada" },
+  "user recovery-codes": {
+    file: "lab/features/accounts/page_login_test.ts",
+    checks: "name=ada recovery_codes.9",
+  },
   "user password": { file: "lab/features/accounts/page_login_test.ts", checks: "0.name=ada" },
   "backup test": { file: "long/features/backups/backup_drill_test.ts", checks: "0.backup 0.seconds" },
   "backup screenshot": { file: "long/features/backups/backup_drill_test.ts", checks: "0.file=web1.png" },

@@ -19,6 +19,7 @@ import type { Authentication } from "./authentication.ts";
 import { authorize } from "./authorization.ts";
 import type { Exchange } from "./exchange.ts";
 import type { Operation, OperationHandler } from "./operation.ts";
+import type { Reauthentication } from "./reauthentication.ts";
 import { type KnownObjects, outOfScope } from "./token_scope.ts";
 import { requireAllowedToVisitors } from "./visitor_limits.ts";
 
@@ -27,10 +28,16 @@ type Route = Pick<Operation<z.ZodObject, z.ZodType>, "id" | "access" | "forTeams
 export class Rights {
   readonly #authentication: Pick<Authentication, "current" | "follow">;
   readonly #known: KnownObjects;
+  readonly #reauthentication: Reauthentication | undefined;
 
-  constructor(authentication: Pick<Authentication, "current" | "follow">, known: KnownObjects) {
+  constructor(
+    authentication: Pick<Authentication, "current" | "follow">,
+    known: KnownObjects,
+    reauthentication?: Reauthentication,
+  ) {
     this.#authentication = authentication;
     this.#known = known;
+    this.#reauthentication = reauthentication;
   }
 
   /** Wraps a handler so that it acts only while its user has the right to that. */
@@ -44,6 +51,7 @@ export class Rights {
       const { principal, forwarded } = exchange;
       if (principal?.kind !== "user" || principal.login === undefined) return handler(input);
       if (principal.isVisitor) requireAllowedToVisitors(operation, input.body);
+      this.#reauthentication?.require(operation, input, principal.login);
       // Only a VM's own host is sure to know its owner better than the forwarding one.
       if (forwarded && this.#known.inventory.vm(uuid)?.host === this.#known.hostUuid) {
         this.#require(operation, uuid, this.#authentication.current(principal, forwarded.list), exchange);

@@ -4,16 +4,22 @@ import type { Argument, Command, Flag } from "../../cli/core/command.ts";
 import type { CliFeature } from "../../cli/extension/feature.ts";
 import { ROLES } from "../../model/access/principal.ts";
 
-const ofUsers =
-  (name: "invite" | "list" | "update" | "reset" | "remove" | "policy"): Command["load"] => async () => ({
-    run: (await import("./cli/users.ts"))[name],
-  });
-const ofOwn = (name: "password" | "listSessions" | "endSessions"): Command["load"] => async () => ({
-  run: (await import("./cli/own_account.ts"))[name],
+const ofUsers = (name: keyof typeof import("./cli/users.ts")): Command["load"] => async () => ({
+  run: (await import("./cli/users.ts"))[name],
 });
+const ofOwn =
+  (name: Exclude<keyof typeof import("./cli/own_account.ts"), "logIn">): Command["load"] => async () => ({
+    run: (await import("./cli/own_account.ts"))[name],
+  });
 
 const USER: Argument = { name: "user", summary: "The name of the account", kind: "word" };
 const ROLE: Flag = { name: "role", value: "<role>", choices: ROLES, summary: "viewer, operator or admin" };
+const PASSCODE: Flag = {
+  name: "passcode",
+  value: "<code>",
+  summary: "The code of your authenticator app, or a recovery code",
+};
+const YES_OR_NO = { value: "<yes|no>", choices: ["yes", "no"] } as const;
 const URL_FLAG: Flag = {
   name: "url",
   value: "<url>",
@@ -74,36 +80,112 @@ export const ACCOUNTS_CLI: CliFeature = {
         summary: "Print a new link for a person who has lost the password, the phone or the link",
         description: "The account's password, second factor and sessions end at once. It keeps all else.",
         arguments: [USER],
-        flags: [URL_FLAG],
-        examples: [{ command: "virtx user reset ada", summary: "As root on a host, if no admin can log in" }],
+        flags: [
+          { name: "keep-second-factor", summary: "Only replace the password; the link then needs a code" },
+          URL_FLAG,
+        ],
+        examples: [
+          { command: "virtx user reset ada", summary: "As root on a host, if no admin can log in" },
+          { command: "virtx user reset bob --keep-second-factor", summary: "For a forgotten password" },
+        ],
         load: ofUsers("reset"),
+      },
+      {
+        path: ["user", "disable"],
+        summary: "Keep a person from logging in, until the account is enabled",
+        description: "Within 5 s all hosts end its sessions and close its consoles. It keeps all else.",
+        arguments: [USER],
+        examples: [{ command: "virtx user disable bob", summary: "During a leave, or on a suspicion" }],
+        load: ofUsers("disable"),
+      },
+      {
+        path: ["user", "enable"],
+        summary: "Let the person of a disabled account log in again",
+        arguments: [USER],
+        examples: [{ command: "virtx user enable bob", summary: "With the same password and app" }],
+        load: ofUsers("enable"),
+      },
+      {
+        path: ["user", "logout"],
+        summary: "End all sessions of a user, or of all users",
+        description: "Within 5 s all hosts reject them and close their consoles. A new login works.",
+        arguments: [{ ...USER, optional: true }],
+        flags: [{ name: "all", summary: "Those of all accounts, including your own" }],
+        examples: [{ command: "virtx user logout bob", summary: "After a laptop was lost" }],
+        load: ofUsers("logOut"),
       },
       {
         path: ["user", "delete"],
         summary: "Delete an account",
-        description: "Within 5 s all hosts end its sessions and close its consoles. Its VMs stay.",
+        description: "Within 5 s all hosts end its sessions and close its consoles. Its VMs stay. It lists " +
+          "the tokens and invitations that the person has made, which stay valid without --revoke.",
         arguments: [USER],
-        examples: [{ command: "virtx user delete bob", summary: "When somebody leaves" }],
+        flags: [
+          { name: "revoke", summary: "Also end the tokens and invitations that the person has made" },
+          { name: "dry-run", summary: "Only show what it would leave or revoke" },
+        ],
+        examples: [
+          { command: "virtx user delete bob --dry-run", summary: "See what depends on the person" },
+          { command: "virtx user delete bob --revoke", summary: "When somebody leaves" },
+        ],
         load: ofUsers("remove"),
       },
       {
         path: ["user", "policy"],
-        summary: "Show or set whether the web UI requires a second factor",
-        description: "If it does, browsers are refused API tokens. Programs keep using them.",
-        flags: [{ name: "second-factor", value: "<yes|no>", choices: ["yes", "no"], summary: "Require it" }],
+        summary: "Show or set the rules for logins",
+        description: "All are off in a new cluster. Rules that you omit stay as they are.",
+        flags: [
+          {
+            name: "second-factor",
+            ...YES_OR_NO,
+            summary: "Refuse API tokens in browsers; programs keep theirs",
+          },
+          {
+            name: "reauthentication",
+            ...YES_OR_NO,
+            summary: "Granting access needs a login within the last five minutes, or root on a host",
+          },
+          { name: "strict-codes", ...YES_OR_NO, summary: "A code only works in its own 30 seconds" },
+          {
+            name: "sso-second-factor",
+            value: "<value|no>",
+            repeat: true,
+            summary: "An SSO login needs one of these values in its claim amr or acr, such as mfa",
+          },
+        ],
         examples: [{
           command: "virtx user policy --second-factor yes",
           summary: "Once everybody has an account",
         }],
-        load: ofUsers("policy"),
+        load: () => import("./cli/policy.ts"),
       },
       {
         path: ["user", "password"],
         summary: "Change your own password, and end all your sessions",
         description: "Without a terminal, it reads the current and the new password as two lines.",
-        flags: [{ name: "passcode", value: "<code>", summary: "The code of your authenticator app" }],
+        flags: [PASSCODE],
         examples: [{ command: "virtx user password", summary: "It asks for the old one, and a code" }],
         load: ofOwn("password"),
+      },
+      {
+        path: ["user", "authenticator"],
+        summary: "Enrol a new phone for your own account, and end all your sessions",
+        description: "It shows a QR code for the new app. If the old phone is lost, give a recovery code. " +
+          "Without a terminal, it reads the password and a new key of 32 characters in base 32 as two lines.",
+        flags: [PASSCODE, { name: "new-passcode", value: "<code>", summary: "The code of the new app" }],
+        examples: [{
+          command: "virtx user authenticator",
+          summary: "It asks for the password and two codes",
+        }],
+        load: ofOwn("authenticator"),
+      },
+      {
+        path: ["user", "recovery-codes"],
+        summary: "Print ten new recovery codes for your own account, and end the old ones",
+        description: "Without a terminal, it reads the password from standard input.",
+        flags: [PASSCODE],
+        examples: [{ command: "virtx user recovery-codes", summary: "It asks for the password and a code" }],
+        load: ofOwn("recoveryCodes"),
       },
     ],
   }, {

@@ -6,12 +6,16 @@
  * unchanged (server/account.ts). Its password hash and seed are among the cluster's secrets. Administrators
  * invite people (server/users.ts), who enrol and log in (server/logins.ts). A login yields a signed token
  * (server/session_tokens.ts), and needs neither a CA holder nor the shared storage (server/login_records.ts).
+ * People replace their own factors (server/own_factors.ts). What they leave behind is in server/departure.ts.
  */
 import { requireSecured } from "../../api/routes/cluster/tokens.ts";
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { once } from "../../std/once.ts";
-import { CAPABILITY } from "./model/kinds.ts";
-import { addLoginOperations, signOut } from "./routes/logins.ts";
+import { CAPABILITY, CONTROLS_CAPABILITY } from "./model/kinds.ts";
+import { policyIn } from "./model/policy.ts";
+import { addRecordExchange, exchangeRecord } from "./routes/login_records.ts";
+import { addLoginOperations } from "./routes/logins.ts";
+import { addOwnAccountOperations, signOut } from "./routes/own_account.ts";
 import type { AccountService } from "./routes/service.ts";
 import { addUserOperations } from "./routes/users.ts";
 import type { Accounts } from "./server/accounts.ts";
@@ -19,7 +23,7 @@ import type { Accounts } from "./server/accounts.ts";
 const UPKEEP_MS = 10_000;
 
 export const accountsFeature: ServerFeature<AccountService> = {
-  capabilities: [CAPABILITY],
+  capabilities: [CAPABILITY, CONTROLS_CAPABILITY],
 
   open(host) {
     const { access, secrets: { stored: secrets } } = host.core;
@@ -28,7 +32,12 @@ export const accountsFeature: ServerFeature<AccountService> = {
     let opened: Accounts | undefined;
     const accounts = once(async () => {
       const core = requireSecured(secured, "use accounts");
-      return opened = (await import("./server/accounts.ts")).openAccounts(host, core);
+      const { openAccounts } = await import("./server/accounts.ts");
+      return opened = openAccounts(
+        host,
+        core,
+        async (record) => await exchangeRecord(await host.api, record),
+      );
     });
     const hasAccounts = (): boolean => access?.tokens.some(({ account }) => account) ?? false;
     access?.useSessions({
@@ -43,12 +52,14 @@ export const accountsFeature: ServerFeature<AccountService> = {
     }
     return {
       accounts,
-      policy: () => ({ accounts: hasAccounts(), second_factor: access?.requiresSecondFactor ?? false }),
+      policy: () => ({ accounts: hasAccounts(), ...policyIn(access?.list.current) }),
     };
   },
 
   addRoutes(api, service) {
     addUserOperations(api, service);
     addLoginOperations(api, service);
+    addOwnAccountOperations(api, service);
+    addRecordExchange(api, service);
   },
 };

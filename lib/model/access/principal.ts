@@ -63,6 +63,8 @@ export function withoutSession({ session: _session, login, ...user }: User): Use
 
 /** How the token begins that a login to an account yields. */
 export const SESSION_PREFIX = "vxs_";
+/** How long such a login lasts. */
+export const SESSION_MS = 12 * 3_600_000;
 
 /** Who sent a request: a user, or another host of the cluster. */
 export type Principal = User | { readonly kind: "host"; readonly uuid: string };

@@ -38,7 +38,7 @@ export function unlessTaken<Result>(
 }
 
 /** Shows a secret that cannot be read again. */
-export function showSecret(title: string, secret: string, advice: string): void {
+export function showSecret(title: string, secret: string, advice: ComponentChildren): void {
   showReport(
     title,
     <>

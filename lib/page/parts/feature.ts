@@ -19,6 +19,8 @@ export interface WebFeature {
   readonly firstSteps?: readonly FirstStep[];
   /** Another way to sign in. */
   readonly signIn?: () => Promise<SignInMethod>;
+  /** Whether a URL's fragment is for that way, which then also shows in a browser that is signed in. */
+  readonly isSignInLink?: (hash: string) => boolean;
   readonly load?: () => Promise<FeatureTabs>;
 }
 

@@ -27,7 +27,7 @@ import { SealedHosts } from "../registry/support/sealed_hosts.ts";
 const UNCONDITIONAL = {
   "they set one value, which depends on nothing that was read":
     "DeviceAllow LogLevelSet HaFreeze CaHoldersSet BackupUpdate",
-  "it needs the value that it replaces": "AccountPassword",
+  "they need the value that they replace": "AccountPassword AccountAuthenticator",
   "they are steps, not objects": "VmRegister UploadPut StackLockRenew CaBackupRecord BatchControl",
 };
 

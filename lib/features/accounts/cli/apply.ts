@@ -12,23 +12,31 @@ export const KINDS: readonly Kind[] = [namedObject("user", {
   async list(site) {
     // An export must also work against an older host, and in a cluster that is not secured.
     const listing = site.cluster.call("GET /users").catch(ignoring("not_found", "unimplemented"));
-    return (await listing)?.items.map(({ id, name, role, scope, team }) => (
-      { id, name, role, team, scope: scope && !team ? scopeInFile(scope, site) : undefined }
+    return (await listing)?.items.map(({ id, name, role, scope, team, disabled }) => (
+      { id, name, role, team, disabled, scope: scope && !team ? scopeInFile(scope, site) : undefined }
     )) ?? [];
   },
-  async complete({ role = "viewer", team, scope }, site, now, name) {
+  async complete({ role = "viewer", team, scope, disabled }, site, now, name) {
     if (now === undefined) site.warn(`user ${name} needs a link to log in: run virtx user reset ${name}`);
-    return given({ role, team, scope: scope && scopeInFile(await scopeFromFile(scope, site), site) });
+    return given({
+      role,
+      team,
+      scope: scope && scopeInFile(await scopeFromFile(scope, site), site),
+      // A file that does not mention it must not undo `user disable`.
+      disabled: disabled ?? now?.disabled,
+    });
   },
   needs: (
     fields,
   ) => [...fields.team ? [{ id: `team/${fields.team}`, field: "team" }] : [], ...scopeNeeds(fields)],
-  async write(name, { role, team, scope }: Fields, site, item) {
+  async write(name, { role, team, scope, disabled }: Fields, site, item) {
     const hasScope = Object.keys(Object(scope)).length > 0;
     const grant = given({
       role: String(role),
       team: team ? String(team) : undefined,
       scope: hasScope ? await scopeFromFile(scope, site) : undefined,
+      // Older hosts refuse the field.
+      disabled: Boolean(disabled) === Boolean(item?.disabled) ? undefined : Boolean(disabled),
     });
     return item
       ? requestFor("PUT /users/{name}", { name: item.id, body: { ...grant, reset_scope: true } })

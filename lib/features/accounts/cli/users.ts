@@ -13,8 +13,12 @@ import { loginCommand } from "../../../cli/run/access/token_create.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { parseEndpoint } from "../../../client/endpoint.ts";
 import { hostNames } from "../../../client/hosts.ts";
+import { requestFor } from "../../../client/routes.ts";
 import { reachText, readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
-import type { InvitedUser, UserAccount } from "../../../model/api.gen.ts";
+import type { InvitedUser, UserAccount, UserCredentials } from "../../../model/api.gen.ts";
+import { ignoring, VirtxError } from "../../../model/error.ts";
+import { credentialsText } from "../model/left_behind.ts";
+import { showWarning } from "./warning.ts";
 
 export async function invite(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
@@ -31,7 +35,8 @@ export async function invite(context: Context, input: Input): Promise<ExitCode> 
 export async function reset(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const origin = originIn(input, cluster);
-  const invited = await cluster.call("POST /users/{name}/reset", { name: input.required("user") });
+  const query = input.flag("keep-second-factor") ? { keep_second_factor: true } : {};
+  const invited = await cluster.call("POST /users/{name}/reset", { name: input.required("user"), query });
   return await printInvitation(context, invited, origin);
 }
 
@@ -57,31 +62,67 @@ export async function update(context: Context, input: Input): Promise<ExitCode> 
     reset_scope: input.flag("reset-scope") || undefined,
   };
   requireChange(body, "--role");
-  await cluster.call("PUT /users/{name}", { name, body });
-  context.printer.done({ name }, `${sanitize(name)}: updated`);
-  return ExitCode.ok;
+  return report(context, name, "updated", await cluster.send("PUT /users/{name}", { name, body }));
 }
 
-export async function remove({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+export async function disable(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("user");
-  await (await cluster()).call("DELETE /users/{name}", { name });
-  printer.done({ name }, `${sanitize(name)}: deleted`);
+  const answer = await (await context.cluster()).send("POST /users/{name}/disable", { name });
+  return report(context, name, "disabled", answer);
+}
+
+export async function enable(context: Context, input: Input): Promise<ExitCode> {
+  const name = input.required("user");
+  const answer = await (await context.cluster()).send("POST /users/{name}/enable", { name });
+  return report(context, name, "enabled", answer);
+}
+
+export async function logOut({ cluster: connect, printer }: Context, input: Input): Promise<ExitCode> {
+  const name = input.argument("user");
+  if (input.flag("all") === (name !== undefined)) {
+    throw new VirtxError("invalid", "Name a user, or pass --all");
+  }
+  const cluster = await connect();
+  if (name === undefined) await cluster.call("DELETE /login/sessions");
+  else await cluster.call("DELETE /users/{name}/sessions", { name });
+  printer.done({ name: name ?? "all" }, `${name ?? "all"}: logged out`);
   return ExitCode.ok;
 }
 
-export async function policy({ cluster: connect, printer }: Context, input: Input): Promise<ExitCode> {
-  const cluster = await connect();
-  const wanted = input.string("second-factor");
-  if (wanted) await cluster.call("PUT /login/policy", { body: { second_factor: wanted === "yes" } });
-  const { second_factor } = await cluster.call("GET /login/policy");
-  const text = second_factor
-    ? "The web UI requires a second factor, and refuses API tokens.\n"
-    : "The web UI also accepts API tokens, which have no second factor.\n";
-  await printer.one(
-    { name: () => second_factor ? "yes" : "no", record: () => ({ second_factor }) },
-    text,
-    () => text,
-  );
+export async function remove(context: Context, input: Input): Promise<ExitCode> {
+  const cluster = await context.cluster();
+  const name = input.required("user");
+  const revokes = input.flag("revoke");
+  const isDryRun = input.flag("dry-run");
+  // Earlier versions lack the route. If it is the user that is missing, the deletion says so.
+  const made = await cluster.call("GET /users/{name}/credentials", { name }).catch(ignoring("not_found"));
+  const request = { name, query: revokes ? { revoke: true } : {} };
+  const answer = isDryRun
+    ? await cluster.dryRun(requestFor("DELETE /users/{name}", request))
+    : await cluster.send("DELETE /users/{name}", request);
+  const text = made ? credentialsText(made) : "";
+  const result = (isDryRun ? "would be deleted" : "deleted") + (revokes && text ? `, with ${text}` : "");
+  const names = (items: UserCredentials["tokens"] | undefined) => items?.map(({ name }) => name) ?? null;
+  const fields = { tokens: names(made?.tokens), invitations: names(made?.invitations), revoked: revokes };
+  report(context, name, result, answer, fields);
+  if (text && !revokes && !context.options.quiet) {
+    context.err.line(
+      isDryRun
+        ? "Pass --revoke to end them too."
+        : "End a token with virtx token revoke NAME, and an invitation with virtx user reset NAME.",
+    );
+  }
+  return ExitCode.ok;
+}
+
+function report(
+  context: Context,
+  name: string,
+  result: string,
+  answer: { readonly headers: Headers },
+  fields: object = {},
+): ExitCode {
+  context.printer.done({ name, ...fields, warning: showWarning(context, answer) }, `${name}: ${result}`);
   return ExitCode.ok;
 }
 
@@ -106,6 +147,9 @@ async function printInvitation(
     const name = sanitize(invited.name);
     err.line(`Give this link to ${name}. It works once, until ${expires}. Afterwards, the CLI logs in with:`);
     err.line(`  ${await loginCommand(await cluster())} --user ${name}`);
+    if (invited.disabled) {
+      err.line(`The account is disabled. The link works after: virtx user enable ${name}`);
+    }
   }
   return ExitCode.ok;
 }
@@ -123,7 +167,7 @@ function userView(hostName: (uuid: string) => string): View<UserAccount> {
         minWidth: 3,
         spare: 3,
       },
-      { heading: "STATE", text: ({ state }) => state },
+      { heading: "STATE", text: ({ state, locked }) => locked && state === "active" ? "locked" : state },
       {
         heading: "LAST LOGIN",
         text: ({ last_login }) => last_login ? instant(last_login) : "never",
@@ -147,5 +191,7 @@ function userRecord(user: UserAccount): Readonly<Record<string, unknown>> {
     created: instant(created),
     by,
     last_login: instantOrNull(last_login),
+    wrong_codes: user.wrong_codes ?? null,
+    locked: user.locked ?? false,
   };
 }

@@ -2,28 +2,34 @@
 import { addObjectChange, ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { updatedGrant } from "../../../api/routes/cluster/tokens.ts";
-import { respondJson } from "../../../http/respond.ts";
+import { respondEmpty, respondJson } from "../../../http/respond.ts";
+import type { Mode } from "../../../model/dry_run.ts";
 import { byName } from "../../../std/by_name.ts";
+import { given } from "../../../std/given.ts";
 import { LOGIN_POLICY, settingsOf, USERS } from "../model/kinds.ts";
+import { credentialsText } from "../model/left_behind.ts";
 import {
   InvitedUserSchema,
   LoginPolicyOptionsSchema,
+  UserCredentialsSchema,
+  UserDeleteQuery,
   UserInviteOptionsSchema,
   UserListSchema,
+  UserResetQuery,
   UserSchema,
   UserUpdateOptionsSchema,
 } from "../schema/accounts.ts";
 import type { Invited, Users } from "../server/users.ts";
-import { type AccountService, CHANGE_FAILURES } from "./service.ts";
+import { type AccountService, CHANGE_FAILURES, upgradedSigner } from "./service.ts";
 
 /** Operations with which administrators manage accounts. */
-export function addUserOperations(
-  { endpoints, signer, catchUp, grants, origin, clock }: RouteContext,
-  service: AccountService,
-): void {
+export function addUserOperations(api: RouteContext, service: AccountService): void {
+  const { endpoints, signer, catchUp, grants, origin, clock } = api;
   const users = async (): Promise<Users> => (await service.accounts()).users;
   const change = { tag: "Tokens", at: signer, catchUp, kind: USERS } as const;
   const ofUser = { ...change, path: "/users/{name}", failures: [...CHANGE_FAILURES, "not_found"] } as const;
+  const signerFor = ({ body }: { readonly body: { readonly disabled?: boolean | undefined } }) =>
+    upgradedSigner(api, body.disabled ? "disable a user" : undefined);
   const invitation = async (status: number, { account, code }: Invited): Promise<Response> =>
     respondJson(status, {
       ...await (await users()).describe(account),
@@ -41,6 +47,7 @@ export function addUserOperations(
     description: "Accounts and tokens share one set of names. The invitation works once, within three days.",
     body: { schema: UserInviteOptionsSchema, example: { name: "ada", role: "admin" } },
     answers: { 201: { description: "The account and its invitation", schema: InvitedUserSchema } },
+    at: signerFor,
     target: ({ body }) => body.name,
     failures: CHANGE_FAILURES,
   }, async ({ body }, mode, by) => {
@@ -79,6 +86,18 @@ export function addUserOperations(
     return tagged(settingsOf(account), await all.describe(account));
   });
 
+  endpoints.add({
+    id: "UserCredentialList",
+    access: "admin",
+    method: "get",
+    path: "/users/{name}/credentials",
+    tag: "Tokens",
+    summary: "List the valid tokens and invitations that the person of an account has made",
+    description: "That includes what those tokens have made in turn.",
+    answers: { 200: { description: "What would outlast the account", schema: UserCredentialsSchema } },
+    failures: ["not_found", "unimplemented"],
+  }, async ({ name }) => respondJson(200, (await users()).credentialsOf(name)));
+
   addObjectChange(endpoints, {
     ...ofUser,
     id: "UserUpdate",
@@ -86,12 +105,70 @@ export function addUserOperations(
     summary: "Change the role, scope or quotas of an account",
     description: "Omitted fields stay. Its sessions get the change within 5 s, and their consoles close.",
     body: { schema: UserUpdateOptionsSchema, example: { role: "operator" } },
+    at: signerFor,
     target: ({ name }) => name,
   }, async ({ name, body }, mode) => {
     const all = await users();
     await grants.requireGrantable(body.scope);
-    await all.update(name, (account) => updatedGrant(account, body, clock()), mode);
+    const { disabled, ...grant } = body;
+    return await all.update(
+      name,
+      (account) => ({ ...updatedGrant(account, grant, clock()), disabled }),
+      mode,
+    );
   });
+
+  addObjectChange(endpoints, {
+    ...ofUser,
+    id: "UserDisable",
+    method: "post",
+    path: "/users/{name}/disable",
+    summary: "Keep the person of an account from logging in",
+    description: "Within 5 s, its sessions and consoles end at all hosts. It keeps its settings and factors.",
+    at: () => upgradedSigner(api, "disable a user"),
+    target: ({ name }) => name,
+  }, async ({ name }, mode) => await (await users()).update(name, () => ({ disabled: true }), mode));
+
+  addObjectChange(endpoints, {
+    ...ofUser,
+    id: "UserEnable",
+    method: "post",
+    path: "/users/{name}/enable",
+    summary: "Let the person of a disabled account log in again",
+    at: () => upgradedSigner(api, "enable a user"),
+    target: ({ name }) => name,
+  }, async ({ name }, mode) => await (await users()).update(name, () => ({ disabled: false }), mode));
+
+  const endSessions = async (name: string | undefined, mode: Mode): Promise<Response> => {
+    await (await users()).endSessions(name, mode);
+    return respondEmpty(204);
+  };
+  const ending = {
+    access: "admin",
+    method: "delete",
+    tag: "Tokens",
+    description: "Within 5 s, no host accepts their tokens, and their consoles close.",
+    answers: { 204: { description: "They have ended" } },
+    at: () => upgradedSigner(api, "end the sessions of users"),
+    catchUp,
+  } as const;
+  endpoints.add({
+    ...ending,
+    id: "UserLogout",
+    path: "/users/{name}/sessions",
+    summary: "End all sessions of an account",
+    dryRun: ({ name }) => endSessions(name, { isDryRun: true }),
+    failures: ofUser.failures,
+  }, ({ name }) => endSessions(name, {}));
+
+  endpoints.add({
+    ...ending,
+    id: "UserLogoutAll",
+    path: "/login/sessions",
+    summary: "End all sessions of all accounts",
+    dryRun: () => endSessions(undefined, { isDryRun: true }),
+    failures: CHANGE_FAILURES,
+  }, () => endSessions(undefined, {}));
 
   addObjectChange(endpoints, {
     ...ofUser,
@@ -100,17 +177,30 @@ export function addUserOperations(
     path: "/users/{name}/reset",
     summary: "End the password, second factor and sessions of an account, and invite its person again",
     answers: { 200: { description: "The account and its invitation", schema: InvitedUserSchema } },
+    query: UserResetQuery,
+    at: ({ query }) => upgradedSigner(api, query.keep_second_factor && "reset only the password"),
     target: ({ name }) => name,
-  }, async ({ name }, mode) => await invitation(200, await (await users()).reset(name, mode)));
+  }, async ({ name, query }, mode, by) => {
+    const keepsSecondFactor = query.keep_second_factor === "true";
+    return await invitation(200, await (await users()).reset(name, { by, keepsSecondFactor }, mode));
+  });
 
   addObjectChange(endpoints, {
     ...ofUser,
     id: "UserDelete",
     method: "delete",
     summary: "Delete an account",
-    description: "Within 5 s, its sessions and consoles end at all hosts.",
+    description: "Within 5 s, its sessions and consoles end at all hosts. " +
+      "A warning names the tokens and invitations that stay valid.",
+    query: UserDeleteQuery,
+    at: ({ query }) => upgradedSigner(api, query.revoke && "revoke what a user has made"),
     target: ({ name }) => name,
-  }, async ({ name }, mode) => await (await users()).delete(name, mode));
+  }, async ({ name, query, exchange }, mode) => {
+    const revokes = query.revoke === "true";
+    const { made, warning } = await (await users()).delete(name, mode, revokes);
+    if (revokes) exchange.note = `revokes ${credentialsText(made) || "nothing"}`;
+    return warning;
+  });
 
   addObjectChange(endpoints, {
     ...change,
@@ -118,9 +208,11 @@ export function addUserOperations(
     id: "LoginPolicySet",
     method: "put",
     path: "/login/policy",
-    summary: "Require a second factor in the web UI, or stop requiring it",
-    description: "Browser sessions that were begun with an API token end within 5 s.",
+    summary: "Change the rules for logins",
+    description: "Omitted rules stay. Sessions that break a new rule end within 5 s.",
     body: { schema: LoginPolicyOptionsSchema, example: { second_factor: true } },
+    at: ({ body: { second_factor: _secondFactor, ...rules } }) =>
+      upgradedSigner(api, Object.keys(given(rules)).length > 0 ? "change this rule for logins" : undefined),
     failures: CHANGE_FAILURES,
-  }, async ({ body }, mode) => await (await users()).requireSecondFactor(body.second_factor, mode));
+  }, async ({ body }, mode) => await (await users()).setPolicy(body, mode));
 }

@@ -3,10 +3,13 @@
 import * as z from "zod";
 import type { AccessList, AccountState, StoredToken } from "../../../access/signed_list.ts";
 import { idOfToken, matches } from "../../../access/token.ts";
+import { normalLoginName } from "../../../model/access/login_name.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
 import type { Session } from "./login_record.ts";
 import { PasswordHash } from "./passwords.ts";
+
+export const INVITATION_MS = 3 * 86_400_000;
 
 export type Account = StoredToken & { readonly account: AccountState };
 
@@ -29,11 +32,25 @@ export function accountCalled(list: AccessList, name: string): Account {
   throw new VirtxError("no_such_user", msg`there is no such user`);
 }
 
+/** The account that a person means at a login. Old ones that differ only in case need the exact name. */
+export function accountTypedAs(list: AccessList, typed: string): Account | undefined {
+  const alike = accountsIn(list).filter(({ name }) => normalLoginName(name) === normalLoginName(typed));
+  return alike.length === 1 ? alike[0] : alike.find(({ name }) => name === typed.normalize("NFKC").trim());
+}
+
+/** Whether its person has set it up, and may log in. */
+export function isActive({ account }: Account): boolean {
+  return !account.invitation && !account.disabled;
+}
+
 /** @throws VirtxError unauthenticated */
 export function accountInvitedBy(list: AccessList, code: string, now: number): Account {
   const found = accountsIn(list).find(({ id }) => id === idOfToken(code));
   const invitation = found?.account.invitation;
-  if (found && invitation && now < invitation.expires && matches(code, invitation.hash)) return found;
+  if (found && invitation && now < invitation.expires && matches(code, invitation.hash)) {
+    if (!found.account.disabled) return found;
+    throw new VirtxError("unauthenticated", msg`This account is disabled; an administrator can enable it`);
+  }
   throw new VirtxError(
     "unauthenticated",
     msg`This invitation was used or has expired; an administrator can reset the account for a new one`,
@@ -52,6 +69,12 @@ export function isLive(
   now: number,
 ): boolean {
   return now < expires && epoch === account.epoch && !account.ended?.some((ended) => ended.id === id);
+}
+
+/** The same account, with all of its sessions ended. */
+export function withoutSessions(account: Account): Account {
+  const { ended: _ended, ...state } = account.account;
+  return { ...account, account: { ...state, ...newEpoch() } };
 }
 
 /** The state of an account that has no sessions. */

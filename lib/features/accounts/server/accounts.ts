@@ -5,16 +5,21 @@ import type { FeatureHost } from "../../../daemon/feature.ts";
 import type { CurrentCredentials } from "../../../pki/current_credentials.ts";
 import type { ClusterSecrets } from "../../../secrets/cluster_secrets.ts";
 import { CAPABILITY } from "../model/kinds.ts";
+import { FactorCheck } from "./factors.ts";
 import { LOGINS } from "./login_record.ts";
-import { LoginRecords } from "./login_records.ts";
+import { LoginRecords, type LoginRecordsOptions } from "./login_records.ts";
 import { Logins } from "./logins.ts";
+import { OwnFactors } from "./own_factors.ts";
 import { SessionTokens } from "./session_tokens.ts";
 import { LoginThrottle } from "./throttle.ts";
 import { Users } from "./users.ts";
+import { WrongCodeWatch } from "./wrong_codes.ts";
 
 export interface Accounts {
   readonly users: Users;
   readonly logins: Logins;
+  readonly factors: OwnFactors;
+  readonly records: Pick<LoginRecords, "receive">;
   readonly tokens: SessionTokens;
   readonly upkeep: () => Promise<void>;
 }
@@ -29,12 +34,14 @@ export interface SecuredCore {
 export function openAccounts(
   { core, context: { clock, health, log, directories } }: FeatureHost,
   { access, secrets, credentials }: SecuredCore,
+  exchange: LoginRecordsOptions["exchange"],
 ): Accounts {
   const { hostUuid, inventory, cluster } = core;
   const records = new LoginRecords({
     objects: core.kinds.of(LOGINS),
     file: directories.stateFile(hostUuid, "logins.json"),
     isStorageHung: () => core.files.refusal() !== undefined,
+    exchange,
     log,
   });
   const olderHosts = (): readonly string[] =>
@@ -44,13 +51,21 @@ export function openAccounts(
   const tokens = new SessionTokens({ access, credentials, clock });
   const throttle = new LoginThrottle(clock, health);
   const clusterUuid = credentials.current.cluster;
+  const hostNames = (): readonly string[] => Array.from(inventory.hosts(), ({ def }) => def.name);
+  const check = new FactorCheck({ access, secrets, records, throttle, hostUuid, hostNames, clock });
+  const common = { access, writer: secrets.writer, records, clock };
+  const users = new Users({ ...common, olderHosts });
+  const wrongCodes = new WrongCodeWatch(records, health);
   return {
-    users: new Users({ access, writer: secrets.writer, records, olderHosts, clock }),
-    logins: new Logins({ access, secrets, records, tokens, throttle, hostUuid, clusterUuid, clock }),
+    users,
+    logins: new Logins({ ...common, check, tokens, clusterUuid }),
+    factors: new OwnFactors({ ...common, check }),
+    records,
     tokens,
-    upkeep: () => {
+    upkeep: async () => {
       throttle.review();
-      return records.flush();
+      await wrongCodes.review(users.all);
+      await records.flush();
     },
   };
 }

@@ -6,6 +6,8 @@ import type { Passcode } from "./passcodes.ts";
 import { backoffLeftMs } from "./throttle.ts";
 
 const SESSIONS_LISTED = 200;
+/** After so many wrong codes in a row, the app's codes no longer work (NIST SP 800-63B, 5.2.2). */
+const WRONG_CODES_MAX = 100;
 
 const Session = z.object({
   id: z.string(),
@@ -16,6 +18,8 @@ const Session = z.object({
   host: z.string(),
   address: z.string(),
   client: z.string(),
+  /** The wrong codes in a row that came before it. */
+  wrongCodes: z.number().optional(),
 });
 export type Session = z.output<typeof Session>;
 
@@ -26,8 +30,14 @@ export const LoginRecord = z.object({
   step: z.number(),
   /** See recoveryId. */
   recovery: z.array(z.string()),
-  /** Wrong codes that came with the right password. */
-  failures: z.object({ count: z.number(), at: z.number() }),
+  /** Wrong codes in a row that came with the right password, and when and from where the last one came. */
+  failures: z.object({
+    count: z.number(),
+    at: z.number(),
+    address: z.string().optional(),
+    /** Set if they came with an invitation instead: when that expires. */
+    invitation: z.number().optional(),
+  }),
   /** The oldest first. The last one stays after it has expired, as the latest login. */
   sessions: z.array(Session),
 });
@@ -47,16 +57,23 @@ export function mergedRecord(id: string, ...records: readonly (LoginRecord | und
   const sessions = new Map(known.flatMap(({ sessions }) => sessions.map((one) => [one.id, one] as const)));
   const sorted = [...sessions.values()].sort((a, b) => a.began - b.began);
   const latest = sorted.at(-1)?.began ?? 0;
+  // A login resets the count. Between two logins, the highest count is the newest, whatever the clocks say.
+  const counts = known.filter(({ sessions }) => (sessions.at(-1)?.began ?? 0) === latest)
+    .map(({ failures }) => failures).sort((a, b) => a.count - b.count);
   return {
     name: id,
     step: Math.max(0, ...known.map(({ step }) => step)),
     recovery: [...new Set(known.flatMap(({ recovery }) => recovery))],
-    failures: known.map(({ failures }) => failures).sort((a, b) => a.at - b.at).at(-1) ?? { count: 0, at: 0 },
+    failures: counts.at(-1) ?? { count: 0, at: 0 },
     sessions: sorted.filter(({ expires }) => expires > latest).slice(-SESSIONS_LISTED),
   };
 }
 
-export function hasSession({ sessions }: LoginRecord, { id }: Session): boolean {
+export function isLocked({ failures }: LoginRecord): boolean {
+  return failures.count >= WRONG_CODES_MAX;
+}
+
+function hasSession({ sessions }: LoginRecord, { id }: Session): boolean {
   return sessions.some((session) => session.id === id);
 }
 
@@ -77,13 +94,15 @@ export function afterAttempt(
     return withSession({ ...record, recovery: [...record.recovery, passcode.recovery] }, session);
   }
   if (backoffLeftMs(record.failures, now) > 0) return record;
-  if (passcode && "step" in passcode && passcode.step > record.step) {
+  if (passcode && "step" in passcode && passcode.step > record.step && !isLocked(record)) {
     return withSession({ ...record, step: passcode.step }, session);
   }
-  return { ...record, failures: { count: record.failures.count + 1, at: now } };
+  const count = record.failures.count + 1;
+  return { ...record, failures: { ...record.failures, count, at: now, address: session.address } };
 }
 
 export function withSession(record: LoginRecord, session: Session): LoginRecord {
-  const sessions = [...record.sessions, session];
+  const wrongCodes = record.failures.count;
+  const sessions = [...record.sessions, { ...session, ...wrongCodes > 0 && { wrongCodes } }];
   return mergedRecord(record.name, { ...record, failures: { count: 0, at: session.began }, sessions });
 }

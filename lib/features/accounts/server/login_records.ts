@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Keeps each account's {@link LoginRecord} on the shared storage, where a compare-and-set lets only one host
- * accept a code. While the storage hangs, this host decides alone, and writes its changes later.
+ * accept a code. While the storage hangs, this host asks the others what they know, decides, and tells them.
+ * Each of them writes that to the storage when it can.
  */
 import * as z from "zod";
 import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
@@ -10,7 +11,7 @@ import { replacePrivateFile } from "../../../posix/private_file.ts";
 import { readIfAny } from "../../../posix/read_if_any.ts";
 import type { ClusterObjects } from "../../../registry/cluster_objects.ts";
 import { awaitedLater } from "../../../std/background.ts";
-import { parseIfJson } from "../../../std/json.ts";
+import { isSameData, parseIfJson } from "../../../std/json.ts";
 import { KeyedMutex, Mutex } from "../../../std/mutex.ts";
 import { once } from "../../../std/once.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
@@ -23,6 +24,8 @@ export interface LoginRecordsOptions {
   /** The local file with the changes that the storage lacks. */
   readonly file: string;
   readonly isStorageHung: () => boolean;
+  /** Sends a record to the other hosts, and returns the answers of their {@link LoginRecords.receive}. */
+  readonly exchange: (record: LoginRecord) => Promise<readonly LoginRecord[]>;
   readonly log: Logger;
 }
 
@@ -56,11 +59,29 @@ export class LoginRecords {
     return this.#accounts.run(id, async () => {
       const shared = await this.#changeShared(id, edit);
       if (shared) return shared;
-      const record = edit(await this.lastKnown(id));
-      (await this.#pending()).set(id, record);
+      const theirs = await this.#o.exchange(await this.lastKnown(id));
+      const pending = await this.#pending();
+      const record = edit(mergedRecord(id, this.#o.objects.cachedOf(id), pending.get(id), ...theirs));
+      pending.set(id, record);
       await this.#save();
+      await this.#o.exchange(record);
       return record;
     });
+  }
+
+  /**
+   * Adds what a host without storage knows, and returns all that this one knows. It takes no lock, since two
+   * such hosts would wait for each other.
+   */
+  async receive(theirs: LoginRecord): Promise<LoginRecord> {
+    const id = theirs.name;
+    const pending = await this.#pending();
+    const known = mergedRecord(id, this.#o.objects.cachedOf(id), pending.get(id));
+    const merged = mergedRecord(id, known, theirs);
+    if (isSameData(merged, known)) return known;
+    pending.set(id, merged);
+    await this.#save();
+    return merged;
   }
 
   /** Writes what was recorded while the storage hung. */
@@ -81,15 +102,19 @@ export class LoginRecords {
   ): Promise<LoginRecord | undefined> {
     const pending = await this.#pending();
     let result: LoginRecord | undefined;
+    let written: LoginRecord | undefined;
     let isAbandoned = false;
     const isWritten = await this.#onStorage(() =>
       this.#o.objects.change(id, (stored) => {
-        return isAbandoned ? stored : result = edit(mergedRecord(id, stored, pending.get(id)));
+        if (isAbandoned) return stored;
+        written = pending.get(id);
+        return result = edit(mergedRecord(id, stored, written));
       })
     );
     isAbandoned = true;
     if (!isWritten) return undefined;
-    if (pending.delete(id)) await this.#save();
+    // Another host may have sent more in the meantime.
+    if (pending.get(id) === written && pending.delete(id)) await this.#save();
     return result;
   }
 

@@ -55,9 +55,10 @@ export class SessionTokens implements SessionVerifier {
     const claims = this.#verified.get(text);
     if (claims === undefined || credentials.isRevoked(claims.signer)) return undefined;
     const account = accountsIn(access.list.current).find(({ id }) => id === claims.account);
-    return account && isLive(account, claims, clock())
-      ? { ...toUser(account), session: claims.id }
-      : undefined;
+    if (!account || !isLive(account, claims, clock())) return undefined;
+    const user = toUser(account);
+    const { id: session, expires, signer: { host, issued } } = claims;
+    return { ...user, session, login: { ...user.login, session, expires, signer: { host, issued } } };
   }
 
   async learn(text: string): Promise<void> {

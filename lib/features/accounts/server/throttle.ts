@@ -9,9 +9,8 @@ import { msg, safe } from "../../../model/message.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { delay } from "../../../std/delay.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
+import { FREE_FAILURES } from "../model/wrong_codes.ts";
 
-/** People mistype. */
-const FREE_FAILURES = 3;
 const BACKOFF_MAX_MS = 60_000;
 /** Every failure takes this long, which hides at which check it has failed. */
 const FAILURE_MS = 500;

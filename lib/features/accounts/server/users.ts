@@ -5,20 +5,38 @@ import { withSnapshotQuotas } from "../../../access/disk_quotas.ts";
 import type { AccountState } from "../../../access/signed_list.ts";
 import { withTeamScope } from "../../../access/team_members.ts";
 import { newToken } from "../../../access/token.ts";
-import type { UserAccount } from "../../../model/api.gen.ts";
+import type { LoginPolicyOptions, UserAccount, UserCredentials } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
-import type { MessageLike } from "../../../model/message.ts";
+import { allWarnings, type MessageLike, msg } from "../../../model/message.ts";
 import type { SecretWriter } from "../../../secrets/secret_writer.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { listed } from "../../../std/listed.ts";
-import { LOGIN_POLICY, settingsOf, USERS } from "../model/kinds.ts";
-import { type Account, accountCalled, accountsIn, newEpoch, withAccount } from "./account.ts";
+import { settingsOf, USERS } from "../model/kinds.ts";
+import {
+  type Account,
+  accountCalled,
+  accountsIn,
+  accountTypedAs,
+  INVITATION_MS,
+  newEpoch,
+  withAccount,
+  withoutSessions,
+} from "./account.ts";
+import {
+  credentialsMadeBy,
+  lastAdministratorWarning,
+  leftBehindWarning,
+  withoutCredentials,
+} from "./departure.ts";
+import { changePolicy } from "./login_policy.ts";
+import { isLocked } from "./login_record.ts";
 import type { LoginRecords } from "./login_records.ts";
+import { NO_PASSWORD } from "./passwords.ts";
+import { sinceReset } from "./wrong_codes.ts";
 
 /** An account lasts until it is deleted. */
 const NEVER = Date.UTC(9999, 0);
-const INVITATION_MS = 3 * 86_400_000;
 
 export interface UsersOptions {
   readonly access: Pick<AccessControl, "list" | "addAccount">;
@@ -33,6 +51,18 @@ export interface UsersOptions {
 export interface Invited {
   readonly account: Account;
   readonly code: string;
+}
+
+interface Status {
+  /** Undefined leaves it as it is. */
+  readonly disabled?: boolean | undefined;
+}
+
+interface Deleted {
+  readonly id: string;
+  /** What its person has made. */
+  readonly made: UserCredentials;
+  readonly warning: MessageLike | undefined;
 }
 
 export class Users {
@@ -55,78 +85,133 @@ export class Users {
     }
   }
 
+  /** See {@link accountTypedAs}. */
+  typedAs(name: string): Account | undefined {
+    return accountTypedAs(this.#o.access.list.current, name);
+  }
+
   /** An account as the API shows it. */
   async describe(account: Account): Promise<UserAccount> {
-    const { invitation } = account.account;
-    const lastLogin = (await this.#o.records.lastKnown(account.id)).sessions.at(-1)?.began;
+    const { id, created, by, account: { invitation, disabled } } = account;
+    const record = sinceReset(account, await this.#o.records.lastKnown(id));
+    const lastLogin = record.sessions.at(-1)?.began;
     const state = !invitation ? "active" : this.#o.clock() < invitation.expires ? "invited" : "expired";
-    const { id, created, by } = account;
-    return { id, ...settingsOf(account), state, created, by, ...lastLogin && { last_login: lastLogin } };
+    return {
+      id,
+      ...settingsOf(account),
+      state: disabled ? "disabled" : state,
+      created,
+      by,
+      ...lastLogin && { last_login: lastLogin },
+      wrong_codes: record.failures.count,
+      locked: isLocked(record),
+    };
   }
 
-  async invite(request: Omit<TokenRequest, "expires">, mode: Mode): Promise<Invited> {
+  /** @throws VirtxError no_such_user */
+  credentialsOf(name: string): UserCredentials {
+    return credentialsMadeBy(this.#o.access.list.current, this.get(name), this.#o.clock());
+  }
+
+  async invite(
+    { disabled, ...request }: Omit<TokenRequest, "expires"> & Status,
+    mode: Mode,
+  ): Promise<Invited> {
     this.#requireUpgrade(`create user "${request.name}"`);
     const { id, text: code, hash } = newToken();
-    const state = this.#invited(hash);
+    const state = this.#invited(hash, request.by, disabled);
     const token = await this.#o.access.addAccount(id, { ...request, expires: NEVER }, state, mode);
-    return { account: token as Account, code };
+    const account = token as Account;
+    guardedEdit(mode, USERS.name, undefined, () => settingsOf(account));
+    return { account, code };
   }
 
+  /** Disabling an account ends its sessions. Returns a warning, if there is one. */
   async update(
     name: string,
-    edit: (account: Account) => Pick<TokenRequest, "role" | "scope" | "team">,
+    edit: (account: Account) => Partial<Pick<TokenRequest, "role" | "scope" | "team">> & Status,
     mode: Mode,
-  ): Promise<void> {
+  ): Promise<MessageLike | undefined> {
+    let warning: MessageLike | undefined;
     await this.#o.access.list.change(`Cannot update user "${name}"`, (list) => {
       const account = accountCalled(list, name);
-      const { role, scope, team } = edit(account);
-      const updated = withTeamScope(list, { ...account, role, scope, team });
+      const { role, scope, team, disabled } = { ...account, ...edit(account) };
+      const updated = withStatus(withTeamScope(list, { ...account, role, scope, team }), disabled);
       guardedEdit(mode, USERS.name, settingsOf(account), () => settingsOf(updated));
-      return withSnapshotQuotas(list, withAccount(list, updated));
+      const next = withSnapshotQuotas(list, withAccount(list, updated));
+      const isSuspended = disabled && !account.account.disabled;
+      warning = allWarnings([
+        lastAdministratorWarning(account, list, next),
+        isSuspended && leftBehindWarning(account, credentialsMadeBy(list, account, this.#o.clock())),
+      ]);
+      return next;
     }, mode);
+    return warning;
   }
 
-  /** Ends an account's password, second factor and sessions at once, and invites its person again. */
-  async reset(name: string, mode: Mode): Promise<Invited> {
+  /** Ends an account's password, sessions and by default its second factor, and invites its person again. */
+  async reset(
+    name: string,
+    { by, keepsSecondFactor }: { readonly by: string; readonly keepsSecondFactor?: boolean },
+    mode: Mode,
+  ): Promise<Invited> {
     let invited: Invited | undefined;
-    await this.#o.writer.changeAccount(`Cannot reset user "${name}"`, (list) => {
+    await this.#o.writer.changeAccount(`Cannot reset user "${name}"`, (list, secretOf) => {
       const account = accountCalled(list, name);
       mode.guard?.check(settingsOf(account));
+      const kept = keepsSecondFactor ? secretOf(account.id) : undefined;
+      if (keepsSecondFactor && !kept) throw new VirtxError("conflict", msg`it has no second factor to keep`);
       const { text: code, hash } = newToken(account.id);
-      invited = { account: { ...account, account: this.#invited(hash) }, code };
-      return { list: withAccount(list, invited.account), id: account.id, value: undefined };
+      const state = {
+        ...this.#invited(hash, by, account.account.disabled),
+        ...kept && { keepsSecondFactor },
+      };
+      invited = { account: { ...account, account: state }, code };
+      const value = kept && JSON.stringify({ ...JSON.parse(kept), password: NO_PASSWORD });
+      return { list: withAccount(list, invited.account), id: account.id, value };
     }, mode);
     return invited as Invited;
   }
 
-  async delete(name: string, mode: Mode): Promise<void> {
-    let id = "";
+  /** @param name undefined for all accounts */
+  async endSessions(name: string | undefined, mode: Mode): Promise<void> {
+    const whose = name === undefined ? "all users" : `user "${name}"`;
+    await this.#o.access.list.change(`Cannot end the sessions of ${whose}`, (list) => {
+      const accounts = name === undefined ? accountsIn(list) : [accountCalled(list, name)];
+      return accounts.map(withoutSessions).reduce(withAccount, list);
+    }, mode);
+  }
+
+  /** @param revokes whether the tokens and invitations that its person has made end with it */
+  async delete(name: string, mode: Mode, revokes = false): Promise<Deleted> {
+    let deleted: Deleted | undefined;
     await this.#o.writer.changeAccount(`Cannot delete user "${name}"`, (list) => {
       const account = accountCalled(list, name);
       guardedEdit(mode, USERS.name, settingsOf(account), () => undefined);
-      id = account.id;
-      const tokens = list.tokens.filter((token) => token !== account);
-      return { list: withSnapshotQuotas(list, { ...list, tokens }), id, value: undefined };
+      const made = credentialsMadeBy(list, account, this.#o.clock());
+      const rest = { ...list, tokens: list.tokens.filter((token) => token !== account) };
+      const next = withSnapshotQuotas(list, revokes ? withoutCredentials(rest, made) : rest);
+      const warning = allWarnings([
+        lastAdministratorWarning(account, list, next),
+        !revokes && leftBehindWarning(account, made),
+      ]);
+      deleted = { id: account.id, made, warning };
+      return { list: next, id: account.id, value: undefined };
     }, mode);
-    if (!mode.isDryRun) await this.#o.records.delete(id);
+    const result = deleted as Deleted;
+    if (!mode.isDryRun) await this.#o.records.delete(result.id);
+    return result;
   }
 
-  /** Returns a warning if no administrator could sign in to the web UI from now on. */
-  async requireSecondFactor(isRequired: boolean, mode: Mode): Promise<MessageLike | undefined> {
-    const { list: shared } = this.#o.access;
-    if (isRequired) this.#requireUpgrade("require a second factor");
-    await shared.change("Cannot change the login policy", (list) => {
-      const before = { second_factor: list.requiresSecondFactor ?? false };
-      guardedEdit(mode, LOGIN_POLICY.name, before, () => ({ second_factor: isRequired }));
-      return { ...list, requiresSecondFactor: isRequired || undefined };
-    }, mode);
-    const hasAdministrator = this.all.some(({ role, account }) => role === "admin" && !account.invitation);
-    if (!isRequired || hasAdministrator || shared.current.oidc?.roles.admin.length) return undefined;
-    return "no administrator has an account yet, so only the links of virtx ui on a host lead into the web UI";
+  /** See {@link changePolicy}. */
+  async setPolicy(changes: LoginPolicyOptions, mode: Mode): Promise<MessageLike | undefined> {
+    if (changes.second_factor) this.#requireUpgrade("require a second factor");
+    return await changePolicy(this.#o.access.list, changes, mode);
   }
 
-  #invited(hash: string): AccountState {
-    return { ...newEpoch(), invitation: { hash, expires: this.#o.clock() + INVITATION_MS } };
+  #invited(hash: string, invitedBy: string, disabled: boolean | undefined): AccountState {
+    const invitation = { hash, expires: this.#o.clock() + INVITATION_MS };
+    return { ...newEpoch(), invitation, invitedBy, ...disabled && { disabled } };
   }
 
   /** An older host would refuse the logins, and as a CA holder erase the accounts. */
@@ -134,4 +219,10 @@ export class Users {
     const older = this.#o.olderHosts();
     if (older.length > 0) throw new VirtxError("conflict", `Cannot ${what}: upgrade ${listed(older)} first`);
   }
+}
+
+/** Sessions end when an account is disabled, so that enabling it does not bring them back. */
+function withStatus(account: Account, disabled: boolean | undefined): Account {
+  if (disabled === undefined || disabled === Boolean(account.account.disabled)) return account;
+  return withoutSessions({ ...account, account: { ...account.account, disabled: disabled || undefined } });
 }

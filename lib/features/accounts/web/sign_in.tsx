@@ -8,7 +8,10 @@ import { useObserved } from "../../../page/live/observable.ts";
 import { enterWithToken } from "../../../page/live/sign_in.ts";
 import { Note } from "../../../page/parts/basics.tsx";
 import { Field, Form } from "../../../page/parts/forms.tsx";
-import { Enrolment, invitationIn } from "./enrolment.tsx";
+import { tell } from "../../../page/parts/overlays.tsx";
+import { FREE_FAILURES, wrongCodesAdvice } from "../model/wrong_codes.ts";
+import { Enrolment } from "./enrolment.tsx";
+import { invitationIn } from "./invitation_link.ts";
 
 const WITHOUT_ACCOUNTS: LoginPolicy = { accounts: false, second_factor: false };
 
@@ -52,8 +55,11 @@ function PasswordForm(): JSX.Element {
     if (!name || !password || !passcode) return setFailure("Enter your name, your password and a code.");
     setBusy(true);
     try {
-      const { token } = await ask("POST /login", { body: { name: name.trim(), password, passcode } });
+      const { token, wrong_codes = 0 } = await ask("POST /login", {
+        body: { name: name.trim(), password, passcode },
+      });
       await enterWithToken(token);
+      if (wrong_codes > FREE_FAILURES) tell("warn", wrongCodesAdvice(wrong_codes));
     } catch (error) {
       setFailure(messageOf(error));
       setPasscode("");

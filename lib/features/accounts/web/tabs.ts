@@ -12,14 +12,14 @@ export const TABS: FeatureTabs = {
     title: "Users",
     Screen: Users,
     command: "user list",
-    keywords: "accounts people password 2FA TOTP second factor invite",
+    keywords: "accounts people password 2FA TOTP second factor invite disable policy",
     forms: [[INVITE_USER, "user invite"]],
   }, {
     path: "settings/account",
     title: "My account",
     Screen: OwnAccount,
     command: "session list",
-    keywords: "password sessions recovery codes",
+    keywords: "password sessions recovery codes new phone authenticator",
     needs: "account",
   }],
 };

@@ -2,10 +2,12 @@
 import type { JSX } from "preact";
 import { displayName } from "../../../model/access/principal.ts";
 import type { InvitedUser, UserAccount } from "../../../model/api.gen.ts";
+import { ask } from "../../../page/live/api.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
 import { useListed } from "../../../page/live/listed.ts";
+import { go } from "../../../page/live/location.ts";
 import { cluster } from "../../../page/live/store.ts";
-import { confirmed, dateText, showSecret } from "../../../page/objects/common.tsx";
+import { confirmed, dateText, showSecret, twoLines } from "../../../page/objects/common.tsx";
 import { quotaOffers } from "../../../page/objects/quotas.tsx";
 import { reachFields, reachOf, reachValues, reachWords } from "../../../page/objects/memberships.tsx";
 import { ROLE_OPTIONS } from "../../../page/objects/scopes.ts";
@@ -13,14 +15,28 @@ import { NAME } from "../../../page/objects/values.ts";
 import { Ago } from "../../../page/parts/basics.tsx";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
+import { closeDialog } from "../../../page/parts/overlays.tsx";
 import { capitalised } from "../../../page/parts/states.tsx";
+import { credentialsText } from "../model/left_behind.ts";
+import { FREE_FAILURES } from "../model/wrong_codes.ts";
+import { policyOffers } from "./policy.ts";
 
 const ROLE = { key: "role", label: "Role", options: ROLE_OPTIONS } as const;
 const STATES: Readonly<Record<string, string>> = {
   active: "Active",
   invited: "Invited",
   expired: "Invitation expired",
+  disabled: "Disabled",
 };
+const SESSIONS_END = "Within 5 seconds, all hosts end its sessions and close its consoles.";
+const SIGNS_OUT = "This signs you out.";
+
+const LOG_OUT_ALL = confirmed("End all sessions", "of all users", {
+  call: call("DELETE /login/sessions", {}),
+  words: ["user", "logout", "--all"],
+  effects: ["Within 5 seconds, everybody with an account is signed out, and can log in again."],
+  done: "All sessions have ended.",
+});
 
 export const INVITE_USER: Offer = {
   label: "Invite user",
@@ -61,39 +77,50 @@ export function Users(): JSX.Element {
         ["Name", ({ name }) => name],
         ["Role", ({ role }) => capitalised(role)],
         ["Scope", reachWords],
-        ["State", ({ state }) => STATES[state] ?? state],
+        ["State", stateOf],
         ["Last login", ({ last_login }) => last_login ? <Ago time={last_login} /> : "Never"],
       ]}
-      actions={[INVITE_USER, ...policy ? [changePolicy(!policy.second_factor)] : []]}
+      actions={[INVITE_USER, ...policy ? policyOffers(policy) : [], { ...LOG_OUT_ALL, isMinor: true }]}
       rowActions={(
         user,
-      ) => [...quotaOffers({ token: user.name }, user.scope), edit(user), reset(user), remove(user)]}
+      ) => [
+        ...quotaOffers({ token: user.name }, user.scope),
+        edit(user),
+        user.disabled ? enable(user) : disable(user),
+        { ...logOut(user), isMinor: true },
+        reset(user),
+        remove(user),
+      ]}
     />
   );
 }
 
-function showInvitation({ name, invitation, expires }: InvitedUser): void {
-  showSecret(
-    `Invitation for ${name}`,
-    `${location.origin}/ui/#invite=${invitation}`,
-    `Give this link to ${name}. It works once, until ${
-      dateText(expires)
-    }, in a browser that is not signed in.`,
+function stateOf({ state, locked, wrong_codes = 0 }: UserAccount): JSX.Element {
+  return twoLines(
+    locked && state === "active" ? "Locked" : STATES[state] ?? state,
+    wrong_codes > FREE_FAILURES && `${wrong_codes} wrong codes in a row`,
   );
 }
 
-function changePolicy(isRequired: boolean): Offer {
-  return confirmed(isRequired ? "Require a second factor" : "Allow tokens", "in the web UI", {
-    call: call("PUT /login/policy", { body: { second_factor: isRequired } }),
-    words: ["user", "policy", "--second-factor", isRequired ? "yes" : "no"],
-    effects: isRequired
-      ? [
-        "Browsers that have signed in with an API token are signed out.",
-        "Programs keep using their tokens.",
-      ]
-      : ["Browsers can sign in with an API token, which has no second factor."],
-    done: "The login policy was changed.",
-  });
+function linkOf({ invitation }: InvitedUser): string {
+  return `${location.origin}/ui/#invite=${invitation}`;
+}
+
+function showInvitation(invited: InvitedUser): void {
+  const link = linkOf(invited);
+  const openHere = (): void => {
+    closeDialog();
+    go(link);
+  };
+  showSecret(
+    `Invitation for ${invited.name}`,
+    link,
+    <>
+      Give this link to {invited.name}. It works once, until {dateText(invited.expires)}. If it is for you,
+      {" "}
+      <button type="button" class="link" onClick={openHere}>set up the account now</button>.
+    </>,
+  );
 }
 
 function edit({ id }: UserAccount): Offer {
@@ -120,29 +147,87 @@ function edit({ id }: UserAccount): Offer {
 }
 
 function reset(user: UserAccount): Offer {
-  const offer = confirmed("Reset", `user ${user.name}`, {
-    isDangerous: true,
-    call: call("POST /users/{name}/reset", { name: user.id }),
-    words: ["user", "reset", user.name],
-    effects: ["The password, the second factor and all sessions end.", "You get a new invitation link."],
-    done: "",
-    after: ({ result }) => showInvitation(result),
+  const isEnrolled = user.last_login !== undefined;
+  const run = (): void =>
+    showForm({
+      title: `Reset user ${user.name}?`,
+      action: "Reset",
+      isDangerous: true,
+      initial: { keeps: false as boolean },
+      fields: () => [
+        isEnrolled &&
+        { key: "keeps", label: "Keep the second factor", hint: "If only the password is lost" },
+      ],
+      plan: ({ keeps }) => ({
+        call: call("POST /users/{name}/reset", {
+          name: user.id,
+          query: keeps ? { keep_second_factor: true } : {},
+        }),
+        words: ["user", "reset", user.name, ...keeps ? ["--keep-second-factor"] : []],
+        effects: [
+          keeps
+            ? "The password and all sessions end."
+            : "The password, the second factor and all sessions end.",
+          isOwn(user) ? "You set your account up again right away." : "You get a new invitation link.",
+        ],
+        done: "",
+      }),
+      // One's own session ends, which would close a dialog with the link.
+      after: ({ result }) => isOwn(user) ? go(linkOf(result)) : showInvitation(result),
+    });
+  return { label: "Reset", may: "admin", isDangerous: true, run };
+}
+
+function disable(user: UserAccount): Offer {
+  return confirmed("Disable", `user ${user.name}`, {
+    call: call("POST /users/{name}/disable", { name: user.id }),
+    words: ["user", "disable", user.name],
+    effects: [SESSIONS_END, "Nobody can log in to it until it is enabled.", isOwn(user) && SIGNS_OUT],
+    done: `User ${user.name} was disabled.`,
   });
-  // The session would end before the link is shown.
-  return isOwn(user) ? { ...offer, may: false } : offer;
+}
+
+function enable(user: UserAccount): Offer {
+  return confirmed("Enable", `user ${user.name}`, {
+    call: call("POST /users/{name}/enable", { name: user.id }),
+    words: ["user", "enable", user.name],
+    effects: [`${user.name} can log in again, with the role ${user.role}.`],
+    done: `User ${user.name} was enabled.`,
+  });
+}
+
+function logOut(user: UserAccount): Offer {
+  return confirmed("End sessions", `of ${user.name}`, {
+    call: call("DELETE /users/{name}/sessions", { name: user.id }),
+    words: ["user", "logout", user.name],
+    effects: [SESSIONS_END, isOwn(user) && SIGNS_OUT],
+    done: `The sessions of ${user.name} have ended.`,
+  });
 }
 
 function remove(user: UserAccount): Offer {
-  return confirmed("Delete", `user ${user.name}`, {
-    isDangerous: true,
-    call: call("DELETE /users/{name}", { name: user.id }),
-    words: ["user", "delete", user.name],
-    effects: [
-      "Within 5 seconds, all hosts end its sessions and close its consoles. Its VMs stay.",
-      isOwn(user) && "This signs you out.",
-    ],
-    done: `User ${user.name} was deleted.`,
-  });
+  const run = async (): Promise<void> => {
+    const made = credentialsText(await ask("GET /users/{name}/credentials", { name: user.id }));
+    showForm({
+      title: `Delete user ${user.name}?`,
+      action: "Delete",
+      isDangerous: true,
+      initial: { revokes: false as boolean },
+      fields: () => [made !== "" && { key: "revokes", label: `Also revoke ${made}` }],
+      plan: ({ revokes }) => ({
+        call: call("DELETE /users/{name}", { name: user.id, query: revokes ? { revoke: true } : {} }),
+        words: ["user", "delete", user.name, ...revokes ? ["--revoke"] : []],
+        effects: [
+          SESSIONS_END,
+          "Its VMs stay.",
+          revokes && "Programs that use a revoked token stop working.",
+          isOwn(user) && SIGNS_OUT,
+        ],
+        done: `User ${user.name} was deleted.`,
+      }),
+    });
+  };
+  return { label: "Delete", may: "admin", isDangerous: true, run };
 }
 
 function isOwn({ name }: UserAccount): boolean {

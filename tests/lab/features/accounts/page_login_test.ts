@@ -118,6 +118,113 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
     checkScene("session end", await root.must(`${virtx} session end ${own.id} -o json`));
   });
 
+  const dialog = page.getByRole("dialog");
+  const signInWith = async (passcode: string) => {
+    await page.getByLabel("User name").fill("Ada ");
+    await page.getByLabel("Password").fill(password);
+    await page.getByLabel("Code").fill(passcode);
+    await page.keyboard.press("Enter");
+    await sees(page, "ada · admin");
+  };
+  const formerSecrets: string[] = [];
+  const nextCode = () => recoveryCodes.pop() ?? "";
+
+  await step("the person renews the recovery codes, and enrols a new phone, in the browser", async () => {
+    formerSecrets.push(seed, ...recoveryCodes);
+    await page.goto("/ui/settings/account");
+    await sees(page, "5 left");
+    await button(page, "Renew recovery codes").click();
+    await dialog.getByLabel("Password").fill(password);
+    await dialog.getByLabel("Code").fill(nextCode());
+    await button(dialog, "Renew").click();
+    await sees(page, "Save these recovery codes");
+    recoveryCodes = await dialog.locator("samp div").allTextContents();
+    formerSecrets.push(...recoveryCodes);
+    await button(dialog, "Close").last().click();
+    await sees(page, "10 left");
+
+    await button(page, "Enrol new phone").click();
+    seed = await dialog.locator("samp").getByText(/^[A-Z2-7]{32}$/).innerText();
+    await dialog.getByLabel("Code of the new phone").fill(totp());
+    await dialog.getByLabel("Password").fill(password);
+    await dialog.getByLabel("Code of the old phone").fill(nextCode());
+    await lab.browser.inspect(page, "new-phone");
+    await button(dialog, "Enrol").click();
+    await signInWith(nextCode());
+  });
+
+  await step("the CLI does both too", async () => {
+    assert.equal((await logIn(nextCode())).code, 0);
+    const renewed = await root.must(
+      `echo '${password}' | ${virtx} user recovery-codes --passcode ${nextCode()} -o json`,
+    );
+    checkScene("user recovery-codes", renewed);
+    recoveryCodes = JSON.parse(renewed).recovery_codes;
+    formerSecrets.push(seed, ...recoveryCodes);
+    seed = new Secret({ size: 20 }).base32;
+    const replace = `${virtx} user authenticator --passcode ${nextCode()} --new-passcode ${totp()} -o json`;
+    checkScene("user authenticator", await root.must(`printf '%s\\n' '${password}' ${seed} | ${replace}`));
+  });
+
+  await step("wrong codes are a problem, and the next login says so", async () => {
+    for (let count = 0; count < 4; count++) assert.equal((await logIn("0")).code, DENIED);
+    await root.shows(
+      "virtx problem list -o json",
+      /account \\"ada\\" got 4 wrong codes[^]*virtx user reset ada/,
+    );
+    assert.match(await root.must("virtx audit -o json"), /the password was right, but the code/);
+    await signInWith(nextCode());
+    await sees(page, /4 wrong codes in a row were tried/);
+  });
+
+  await step(
+    "the only administrator resets their own password, in the browser that is signed in",
+    async () => {
+      await page.goto("/ui/access/users");
+      await button(page, "Reset ada").click();
+      await dialog.getByLabel("Keep the second factor").check();
+      await button(dialog, "Reset").click();
+      password = `${PASSWORD} 3`;
+      await page.getByLabel("Password again").fill(password);
+      await page.getByLabel("Password", { exact: true }).fill(password);
+      await page.getByLabel("Code", { exact: true }).fill(nextCode());
+      await button(page, "Set password").click();
+      await sees(page, "ada · admin");
+
+      await tokenUser.goto("/ui/access/users");
+      await button(tokenUser, "Invite user").click();
+      await tokenUser.getByRole("dialog").getByLabel("Name").fill("me");
+      await button(tokenUser.getByRole("dialog"), "Invite").click();
+      await button(tokenUser, "set up the account now").click();
+      await sees(tokenUser, /signed in as program. If you go on, it signs in as me/);
+      await button(tokenUser, "Go back").click();
+    },
+  );
+
+  await step("a disabled account is signed out, and apply leaves it disabled", async () => {
+    assert.equal((await logIn(nextCode())).code, 0);
+    await root.must(`${virtx} token create of-ada --role admin`);
+    const { stderr } = await root.sh("virtx user disable ada");
+    assert.match(stderr, /"ada" is the last administrator.*stays valid: the token "of-ada"/);
+    await page.getByLabel("User name").waitFor();
+    const apply = (more: string) =>
+      root.must(
+        `printf 'kind: user\\nname: ada\\nrole: admin\\n${more}' > ada.yaml && virtx apply ada.yaml --yes`,
+      );
+    await apply("");
+    assert.match(await root.must("virtx user list"), /ada +admin +all +disabled/);
+    await apply("disabled: false");
+    await signInWith(nextCode());
+    await page.goto("/ui/access/users");
+    await button(page, "Delete ada").click();
+    await sees(page, /is the last administrator/);
+    await lab.browser.inspect(page, "delete-user");
+    await button(dialog, "Cancel").click();
+    await button(page, "Login rules").click();
+    await lab.browser.inspect(page, "login-rules");
+    await button(dialog, "Cancel").click();
+  });
+
   await step(
     "no file, log or support bundle has the password, its hash, the seed or a recovery code",
     async () => {
@@ -129,18 +236,19 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
       const all = files + lab.cluster.daemon(1).process.output + lab.cluster.daemon(2).process.output;
       // A hash is only ever written together with its cost and salt.
       assert.doesNotMatch(all, /passes\W+\d+\W+salt/);
-      assert.deepEqual([PASSWORD, seed, ...recoveryCodes, "vxs_"].filter((text) => all.includes(text)), []);
+      assert.deepEqual([PASSWORD, seed, ...formerSecrets, "vxs_"].filter((text) => all.includes(text)), []);
     },
   );
 
   await step("deleting the account closes its console at the other host, and signs it out", async () => {
-    assert.equal((await logIn(recoveryCodes[1] ?? "")).code, 0);
+    assert.equal((await logIn(nextCode())).code, 0);
     await root.must(`${virtx} logout`);
     const screen = await openScreen(await page.context().newPage(), await lab.uuidOf("web"));
-    await root.must("virtx user delete ada");
+    assert.match(await root.must("virtx user delete ada --revoke"), /deleted, with the token "of-ada"/);
     await screen.closed();
-    await page.getByLabel("Token").waitFor();
-    assert.equal((await logIn(recoveryCodes[2] ?? "")).code, DENIED);
+    assert.doesNotMatch(await root.must("virtx token list"), /of-ada/);
+    await page.getByLabel("User name").waitFor();
+    assert.equal((await logIn(nextCode())).code, DENIED);
     lab.browser.assertBlameless();
   });
 });

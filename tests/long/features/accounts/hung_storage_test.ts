@@ -25,3 +25,17 @@ Deno.test("a login works while /vms hangs, and its code is used up", async () =>
   await daemon.ready();
   await assert.rejects(daemon.json("POST", "/login", login), { kind: "unauthenticated" });
 });
+
+Deno.test("a recovery code works at only one of two hosts, if /vms hangs at the other", async () => {
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using storage = await FuseStorage.mount(lab.host(2));
+  await using cluster = await LabCluster.start(lab);
+  const [before, during] = await enrolledAccount(cluster.daemon(1), "ada");
+  const logIn = (host: number, login: unknown) => cluster.daemon(host).json("POST", "/login", login);
+  await assert.rejects(logIn(2, { ...before, passcode: "0" }), { kind: "unauthenticated" });
+  await logIn(1, before);
+  using _hang = storage.hang();
+  await assert.rejects(logIn(2, before), { kind: "unauthenticated" });
+  await logIn(2, during);
+  await assert.rejects(logIn(1, during), { kind: "unauthenticated" });
+});

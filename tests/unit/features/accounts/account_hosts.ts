@@ -2,6 +2,7 @@
 import { Secret, TOTP } from "otpauth";
 import type { FeatureHost } from "../../../../lib/daemon/feature.ts";
 import { openAccounts } from "../../../../lib/features/accounts/server/accounts.ts";
+import type { LoginRecord } from "../../../../lib/features/accounts/server/login_record.ts";
 import { LocalFiles } from "../../../../lib/posix/local_files.ts";
 import { Tree } from "../../../../lib/posix/tree.ts";
 import { ObjectKinds } from "../../../../lib/registry/object_kinds.ts";
@@ -20,6 +21,7 @@ export async function accountHosts() {
   const clock = () => time.now;
   const olderHosts: string[] = [];
   let signer: ClusterSecrets;
+  const receivers = new Map<number, (record: LoginRecord) => Promise<LoginRecord>>();
 
   async function open(number: number) {
     const hostUuid = numberedUuid(number);
@@ -39,7 +41,7 @@ export async function accountHosts() {
       }),
     );
     signer ??= secrets;
-    const storage = { isHung: false };
+    const storage = { isHung: false, reachesOthers: true };
     /** As after a restart of the daemon. */
     const reopen = () => {
       const core = {
@@ -51,7 +53,14 @@ export async function accountHosts() {
       };
       const directories = { stateFile: (_: string, name: string) => hosts.dir.at(`virt${number}/${name}`) };
       const context = { clock, health: host.health, log, directories };
-      const accounts = openAccounts({ core, context } as unknown as FeatureHost, { ...host, secrets });
+      const exchange = (record: LoginRecord) =>
+        Promise.all(
+          [...receivers].filter(([other]) => other !== number && storage.reachesOthers)
+            .map(([, receive]) => receive(record)),
+        );
+      const feature = { core, context } as unknown as FeatureHost;
+      const accounts = openAccounts(feature, { ...host, secrets }, exchange);
+      receivers.set(number, (record) => accounts.records.receive(record));
       host.access.useSessions(accounts.tokens);
       return accounts;
     };

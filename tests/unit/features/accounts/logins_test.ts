@@ -63,15 +63,15 @@ Deno.test("a code works once, even if two hosts get it at the same time", async 
     );
     assert.deepEqual(outcomes.map(({ status }) => status).sort(), ["fulfilled", "rejected"]);
   }
-  assert.equal(await site.virt2.logins.recoveryCodesLeft(ada.account), 9);
+  assert.equal(await site.virt2.factors.recoveryCodesLeft(ada.account), 9);
 });
 
-Deno.test("a code used while the storage hangs fails at that host after a restart, and later at all", async () => {
+Deno.test("a code used at a host that is cut off fails there after a restart, and later at all", async () => {
   await using site = await accountHosts();
   const ada = await site.enrol("ada");
   const factors = ada.recovery(0);
   await site.virt2.logins.logIn("ada", ada.next(), site.caller());
-  site.virt2.storage.isHung = true;
+  Object.assign(site.virt2.storage, { isHung: true, reachesOthers: false });
   await site.virt2.logins.logIn("ada", factors, site.caller());
   site.virt2.restart();
   await assert.rejects(site.virt2.logins.logIn("ada", factors, site.caller()), WRONG);
@@ -151,12 +151,12 @@ Deno.test("a session ends alone, with all others, or with a new password", async
   const third = await logins.logIn("ada", ada.next(), site.caller());
   const password = "a new horse battery";
   await assert.rejects(
-    logins.changePassword(ada.account, { ...ada.next(), password }, password, site.caller()),
+    site.virt1.factors.changePassword(ada.account, { ...ada.next(), password }, password, site.caller()),
     {
       kind: "denied",
     },
   );
-  await logins.changePassword(ada.account, ada.next(), password, site.caller());
+  await site.virt1.factors.changePassword(ada.account, ada.next(), password, site.caller());
   assert.equal(await virt2.userOf(third.token), undefined);
   await assert.rejects(virt2.logins.logIn("ada", ada.next(), site.caller()), WRONG);
   await virt2.logins.logIn("ada", { ...ada.next(), password }, site.caller());
@@ -176,7 +176,7 @@ Deno.test("a reset ends the old credentials, and a namesake inherits nothing", a
   await using site = await accountHosts();
   const { virt1: { users }, virt2 } = site;
   const ada = await site.enrol("ada");
-  const { code } = await users.reset("ada", {});
+  const { code } = await users.reset("ada", { by: "local" }, {});
   assert.equal(await virt2.userOf(ada.token), undefined);
   await assert.rejects(virt2.logins.logIn("ada", ada.next(), site.caller()), WRONG);
   const again = await site.accept(code);
@@ -205,7 +205,7 @@ Deno.test("accounts and tokens share their names, but not their commands", async
   await assert.rejects(site.invite("ci"), { message: 'Cannot create user "ci": a token has this name' });
   await assert.rejects(access.revokeToken("ada"), { code: "no_such_token" });
   await assert.rejects(users.delete("ci", {}), { code: "no_such_user" });
-  await users.reset("ada", { isDryRun: true });
+  await users.reset("ada", { by: "local" }, { isDryRun: true });
   await users.delete("ada", { isDryRun: true });
   await users.update("ada", () => ({ role: "operator", scope: { name: "web*", limits: { disk: 1 } } }), {});
   const user = await site.virt2.userOf(ada.token);
@@ -218,7 +218,7 @@ Deno.test("accounts wait until no host would erase them", async () => {
   await using site = await accountHosts();
   site.olderHosts.push("virt3");
   await assert.rejects(site.invite("ada"), { message: 'Cannot create user "ada": upgrade virt3 first' });
-  await assert.rejects(site.virt1.users.requireSecondFactor(true, {}), { kind: "conflict" });
+  await assert.rejects(site.virt1.users.setPolicy({ second_factor: true }, {}), { kind: "conflict" });
 });
 
 Deno.test("the storage has no password, hash, seed or recovery code in plain text", async () => {
@@ -230,4 +230,37 @@ Deno.test("the storage has no password, hash, seed or recovery code in plain tex
   const stored = await run("grep", "-rh", "", site.dir.path);
   assert.ok(stored.includes(ada.account.id));
   assert.deepEqual(patterns.filter((pattern) => stored.includes(pattern)), []);
+});
+
+Deno.test("a code works once, whichever hosts have lost their storage", async () => {
+  await using site = await accountHosts();
+  const { virt1, virt2 } = site;
+  const ada = await site.enrol("ada");
+  const usedAt = async (first: typeof virt1, second: typeof virt1, index: number) => {
+    await first.logins.logIn("ada", ada.recovery(index), site.caller());
+    await assert.rejects(second.logins.logIn("ada", ada.recovery(index), site.caller()), WRONG);
+  };
+  virt2.storage.isHung = true;
+  await usedAt(virt1, virt2, 0);
+  await usedAt(virt2, virt1, 1);
+  virt1.storage.isHung = true;
+  await usedAt(virt1, virt2, 2);
+});
+
+Deno.test("a login ignores case and spaces, and old accounts that differ in case keep their names", async () => {
+  await using site = await accountHosts();
+  const { logins, access } = site.virt1;
+  const ada = await site.enrol("ada");
+  for (const typed of ["Ada", "ada ", " ＡＤＡ"]) {
+    assert.equal((await logins.logIn(typed, ada.next(), site.caller())).account.id, ada.account.id);
+  }
+  await assert.rejects(site.invite("Ada"), { code: "token_exists", message: /there is a user "ada"/ });
+
+  const twin = await site.enrol("twin");
+  await access.list.change("As an earlier version allowed", (list) => ({
+    ...list,
+    tokens: list.tokens.map((token) => token.name === "twin" ? { ...token, name: "Ada" } : token),
+  }));
+  assert.equal((await logins.logIn("Ada ", twin.next(), site.caller())).account.id, twin.account.id);
+  assert.equal((await logins.logIn("ada", ada.next(), site.caller())).account.id, ada.account.id);
 });

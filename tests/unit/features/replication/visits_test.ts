@@ -66,6 +66,7 @@ Deno.test("a visitor is refused the operations that let somebody in, and no othe
     "RemoteInvite",
     "TokenCreate",
     "TokenUpdate",
+    "UserEnable",
     "UserInvite",
     "UserReset",
     "UserUpdate",
