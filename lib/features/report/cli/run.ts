@@ -10,6 +10,7 @@ import { UserFiles } from "../../../posix/user_files.ts";
 import { byName } from "../../../std/by_name.ts";
 import { type Ask, gatherFacts } from "../client/facts.ts";
 import { reportPage } from "../model/page.ts";
+import type { LoginRule } from "../model/login_rules.ts";
 import type { Login } from "../model/logins.ts";
 import type { Drill } from "../model/places.ts";
 import { buildReport, type CopyFinding, type Finding, type Report, type VmReport } from "../model/report.ts";
@@ -73,11 +74,19 @@ async function textOf(report: Report, printer: Printer): Promise<string> {
       { heading: "SECOND FACTOR", text: ({ secondFactor }) => secondFactor },
     ],
   }, report.logins);
+  const rules = await printer.table<LoginRule>({
+    columns: [
+      { heading: "RULE FOR LOGINS", text: ({ meaning }) => meaning, minWidth: 20, wraps: true },
+      { heading: "STATE", text: ({ state }) => state },
+    ],
+  }, report.loginRules);
   const notes = report.notes.map((note) => `${sanitize(note)}\n`).join("");
-  return [`${summaryText(report)}\n`, vms, logins, notes].filter((part) => part !== "").join("\n");
+  return [`${summaryText(report)}\n`, vms, logins, rules, notes].filter((part) => part !== "").join("\n");
 }
 
-function recordOf({ time, hosts, vms, logins, notes }: Report): Readonly<Record<string, unknown>> {
+function recordOf(
+  { time, hosts, vms, logins, loginRules, notes }: Report,
+): Readonly<Record<string, unknown>> {
   const ofCopy = ({ status, latest, unknown, incomplete }: CopyFinding) => ({
     status,
     kind: latest?.kind ?? null,
@@ -111,6 +120,7 @@ function recordOf({ time, hosts, vms, logins, notes }: Report): Readonly<Record<
       drill: ofDrill(drill),
     })),
     logins: logins.map(({ secondFactor, ...login }) => ({ ...login, second_factor: secondFactor })),
+    login_rules: Object.fromEntries(loginRules.map(({ name, state }) => [name, state])),
     notes,
   };
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Who gets in without a second factor. That depends on the state of a credential, not only on its kind. */
 import { scopeText } from "../../../model/access/scope_text.ts";
-import type { Remote, Token, Vault } from "../../../model/api.gen.ts";
+import type { LoginPolicy, Remote, Token, Vault } from "../../../model/api.gen.ts";
 import { type Facts, valueOf } from "./facts.ts";
 
 /** A way into the cluster that needs no second factor, or may need none. */
@@ -35,7 +35,7 @@ export function loginsOf(facts: Facts): readonly Login[] {
   const issuer = valueOf(sso)?.issuer;
   const logins: readonly (Login | false | undefined)[] = [
     ...(valueOf(tokens) ?? []).filter(({ expires }) => expires === 0 || expires > now)
-      .map((token) => tokenLogin(token, requiresSecondFactor)),
+      .map((token) => tokenLogin(token, valueOf(policy))),
     // The link of an invitation or a reset alone lets its holder choose the password and the second factor.
     ...(valueOf(users) ?? []).filter(({ state }) => state === "invited").map((user): Login => (
       {
@@ -47,7 +47,8 @@ export function loginsOf(facts: Facts): readonly Login[] {
         secondFactor: "no",
       }
     )),
-    issuer !== undefined && { ...OUTSIDE, kind: "sso", name: issuer, role: "by group", scope: "by group" },
+    issuer !== undefined && !valueOf(policy)?.sso_second_factor?.length &&
+    { ...OUTSIDE, kind: "sso", name: issuer, role: "by group", scope: "by group" },
     ...(valueOf(remotes) ?? []).flatMap((remote) => remoteLogins(remote, requiresSecondFactor)),
     ...(valueOf(vaults) ?? []).flatMap(({ vault }) => vaultLogins(vault, now)),
     isUnsecured &&
@@ -58,11 +59,14 @@ export function loginsOf(facts: Facts): readonly Login[] {
   return logins.filter((login) => !!login);
 }
 
-/** @param requiresSecondFactor undefined if that is not known */
-function tokenLogin(token: Token, requiresSecondFactor: boolean | undefined): Login {
+/** @param policy undefined if it is not known */
+function tokenLogin(token: Token, policy: LoginPolicy | undefined): Login {
+  const requiresSecondFactor = policy?.second_factor;
   const { name, role, by, certificate } = token;
-  // An administrator can invite an account, or end the policy. The policy exempts the token of `virtx ui`.
-  const isExempt = certificate !== undefined || role === "admin" || by === "local" && name.startsWith("ui-");
+  // Such a token can invite an account, or end the policy.
+  const mayGrant = role === "admin" && !policy?.reauthentication;
+  // The policy exempts the token of `virtx ui`.
+  const isExempt = certificate !== undefined || mayGrant || by === "local" && name.startsWith("ui-");
   return {
     kind: certificate ? "certificate" : "token",
     name,

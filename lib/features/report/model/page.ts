@@ -16,7 +16,7 @@ tr { break-inside: avoid }
 
 /** One file without scripts or links, which any browser prints. */
 export function reportPage(report: Report): string {
-  const { time, hosts, vms, logins, notes } = report;
+  const { time, hosts, vms, logins, loginRules, notes } = report;
   const vmRows = vms.map(({ name, newest, immutable, drill }) => [
     name,
     copyText(newest, utcText),
@@ -39,6 +39,8 @@ export function reportPage(report: Report): string {
     tag("h2", "Who can log in without a second factor"),
     tag("p", LOGINS_MEANING),
     table(["Login", "Role", "VMs", "Web UI", "Second factor"], loginRows),
+    tag("h2", "Rules for logins"),
+    table(["Rule", "State"], loginRules.map(({ meaning, state }) => [meaning, state])),
     ...notes.length > 0
       ? [tag("h2", "Notes"), `<ul>${notes.map((note) => tag("li", note)).join("")}</ul>`]
       : [],

@@ -4,6 +4,7 @@
  * and "none" only if every place that could have one has answered.
  */
 import { type Facts, valueOf } from "./facts.ts";
+import { type LoginRule, loginRulesOf } from "./login_rules.ts";
 import { type Login, loginsOf } from "./logins.ts";
 import { type Copy, type Drill, type Place, placesOf } from "./places.ts";
 import { utcText } from "./utc_text.ts";
@@ -35,6 +36,7 @@ export interface Report {
   readonly hosts: readonly string[];
   readonly vms: readonly VmReport[];
   readonly logins: readonly Login[];
+  readonly loginRules: readonly LoginRule[];
   /** What the reader must know about the report's own sources. */
   readonly notes: readonly string[];
 }
@@ -56,7 +58,14 @@ export function buildReport(facts: Facts): Report {
       drill: { status: statusOf(drill, drillGaps), latest: drill, unknown: drillGaps },
     };
   });
-  return { time: facts.now, hosts: facts.hosts, vms, logins: loginsOf(facts), notes: notesOf(facts, vms) };
+  return {
+    time: facts.now,
+    hosts: facts.hosts,
+    vms,
+    logins: loginsOf(facts),
+    loginRules: loginRulesOf(valueOf(facts.policy)),
+    notes: notesOf(facts, vms),
+  };
 }
 
 /** @param undecided why further places may count */

@@ -62,6 +62,13 @@ export function ReportScreen(): JSX.Element {
       >
         <p class="hint">{LOGINS_MEANING}</p>
       </List>
+      <List
+        title="Rules for logins"
+        rows={error ? [] : report?.loginRules}
+        name={({ name }) => name}
+        empty="Unknown."
+        columns={[["Rule", ({ meaning }) => meaning], ["State", ({ state }) => state]]}
+      />
     </>
   );
 }

@@ -262,3 +262,25 @@ Deno.test("each claim of the report changes when it is made false", async () => 
     before,
   );
 });
+
+Deno.test("the report shows the rules for logins, and the ways in that they close", async () => {
+  const claims = async (policy: object) => {
+    const { logins, loginRules } = await reportOf({
+      "GET /login/policy": policy,
+      "GET /oidc": { issuer: "https://id.example.org" },
+      "GET /tokens": { items: [{ name: "ci", role: "admin", expires: 0, by: "ada" }] },
+    });
+    const ways = logins.filter(({ kind }) => kind !== "host").map(({ kind, browser }) =>
+      `${kind}:${browser}`
+    );
+    return [...loginRules.map(({ state }) => state), ...ways].join(" ");
+  };
+  assert.equal(
+    await claims({ second_factor: true, sso_second_factor: [] }),
+    "on off off off token:yes sso:yes",
+  );
+  const all = { second_factor: true, reauthentication: true, strict_codes: true, sso_second_factor: ["mfa"] };
+  assert.equal(await claims(all), "on on on on token:no");
+  assert.equal(await claims({ ...all, second_factor: false }), "off on on on token:yes");
+  assert.equal(await claims(DOWN), "unknown unknown unknown unknown token:yes sso:yes");
+});
