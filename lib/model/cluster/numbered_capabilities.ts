@@ -10,4 +10,5 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   // 0.7.0
   "vault_selection",
   "account_controls",
+  "checked_visits",
 ];
