@@ -55,9 +55,9 @@ export class GuestAgents {
     this.#nameOf = nameOf;
   }
 
-  /** virDomainGetGuestInfo: all that the agent supports. */
+  /** virDomainGetGuestInfo. What the agent does not support is empty. */
   report(uuid: string): Promise<AgentReport> {
-    return this.#query(uuid, (domain) => guestInfo(domain, GuestInfoType.allSupported, COMMAND_S));
+    return this.#query(uuid, (domain) => withAgentLimit(domain, COMMAND_S, () => wholeReport(domain)));
   }
 
   /**
@@ -248,19 +248,40 @@ async function guestTime(domain: Domain): Promise<number> {
   return Number(seconds[0]) * 1_000 + Math.floor((nanoseconds[0] ?? 0) / 1e6);
 }
 
-function guestInfo(domain: Domain, types: number, limitS: number): Promise<AgentReport> {
-  return withAgentLimit(domain, limitS, async () => {
-    const array = new OutPointer();
-    const count = new Int32Array(1);
-    await domain.call((libvirt, d) => libvirt.virDomainGetGuestInfo(d, types, array.buffer, count, 0));
-    try {
-      const told = new TypedParameters();
-      told.load(array.value, count[0] ?? 0);
-      return readAgentReport(told);
-    } finally {
-      domain.libvirt.virTypedParamsFree(array.value, count[0] ?? 0);
-    }
-  });
+/**
+ * Asks for each part by itself. A call for several fails if the agent lacks one of them, and a call for all
+ * includes the list of disks, with which a guest can crash libvirt (`libvirt_agent_disks`).
+ */
+async function wholeReport(domain: Domain): Promise<AgentReport> {
+  const part = (type: number): Promise<AgentReport> =>
+    readGuestInfo(domain, type).catch((error) => {
+      // That is libvirt's code for any error that the agent has answered.
+      if (!isAgentRefusal(error) || error.libvirt?.code !== ErrorCode.internalError) throw error;
+      return readAgentReport(new TypedParameters());
+    });
+  const { users } = await part(GuestInfoType.users);
+  const { os, kernel } = await part(GuestInfoType.os);
+  const { hostname } = await part(GuestInfoType.hostname);
+  const { filesystems } = await part(GuestInfoType.filesystem);
+  const { interfaces } = await part(GuestInfoType.interfaces);
+  return { hostname, os, kernel, users, filesystems, interfaces };
+}
+
+function guestInfo(domain: Domain, type: number, limitS: number): Promise<AgentReport> {
+  return withAgentLimit(domain, limitS, () => readGuestInfo(domain, type));
+}
+
+async function readGuestInfo(domain: Domain, type: number): Promise<AgentReport> {
+  const array = new OutPointer();
+  const count = new Int32Array(1);
+  await domain.call((libvirt, d) => libvirt.virDomainGetGuestInfo(d, type, array.buffer, count, 0));
+  try {
+    const parameters = new TypedParameters();
+    parameters.load(array.value, count[0] ?? 0);
+    return readAgentReport(parameters);
+  } finally {
+    domain.libvirt.virTypedParamsFree(array.value, count[0] ?? 0);
+  }
 }
 
 /** libvirt's errors if the agent is not connected, does not answer, or has no channel. */

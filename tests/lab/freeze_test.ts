@@ -77,4 +77,18 @@ Deno.test("a guest is frozen unless it opts out, and gets the time after a pause
     await cli.must("virtx vm pause web1 && sleep 1 && virtx vm resume web1 && sleep 3");
     assert.ok(await lagS() < -80_000);
   });
+
+  await step(
+    "the guest's report asks for no list of disks, and has what a restricted agent answers",
+    async () => {
+      const port = "/dev/$(grep -l guest_agent /sys/class/virtio-ports/*/name | cut -d / -f 5)";
+      const flags = `--path ${port} --statedir /run -b guest-get-osinfo --verbose --logfile /run/agent.log`;
+      await guest.run(`kill $(pidof qemu-ga); sleep 2; (/usr/sbin/qemu-ga ${flags} > /dev/null 2>&1 &)`);
+      await guest.shows("grep -c . /run/agent.log", /^[1-9]/);
+      await cli.shows("virtx vm guest get web1", /Agent +answers.*\/m +ext4/s);
+      assert.doesNotMatch(await cli.must("virtx vm guest get web1"), /Guest of the lab/);
+      assert.match(await guest.run("grep -c guest-get-fsinfo /run/agent.log"), /^[1-9]/);
+      assert.equal(await guest.run("grep -c guest-get-disks /run/agent.log"), "0");
+    },
+  );
 });

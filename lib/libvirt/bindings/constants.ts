@@ -112,7 +112,13 @@ export const SshKeysFlag = { append: 1 << 0, remove: 1 << 1 } as const;
 export const AGENT_WAITS_FOREVER = -2;
 
 /** virDomainGuestInfoTypes */
-export const GuestInfoType = { allSupported: 0, hostname: 1 << 3, filesystem: 1 << 4 } as const;
+export const GuestInfoType = {
+  users: 1 << 0,
+  os: 1 << 1,
+  hostname: 1 << 3,
+  filesystem: 1 << 4,
+  interfaces: 1 << 6,
+} as const;
 
 /** VIR_DOMAIN_BLOCK_RESIZE_BYTES */
 export const RESIZE_IN_BYTES = 1 << 0;
