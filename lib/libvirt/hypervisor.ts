@@ -47,6 +47,7 @@ import { carryOut } from "./live_actions.ts";
 import { MigrationJobs } from "./migration/migration_jobs.ts";
 import { MirrorSafety } from "./mirror_safety.ts";
 import { Mirrors } from "./mirrors.ts";
+import { capacityOf } from "./statistics_block.ts";
 import { activeNetworks } from "./bindings/network.ts";
 import * as node from "./bindings/node.ts";
 import { Remotes } from "./migration/remotes.ts";
@@ -539,9 +540,8 @@ export class Hypervisor implements AsyncDisposable {
   }
 
   /** The size in bytes that a guest sees of a disk, such as "vda". */
-  async diskCapacity(uuid: string, disk: string): Promise<number> {
-    return (await this.#scheduler.change("measure a disk of", uuid, (domain) => domain.blockInfo(disk)))
-      .capacity;
+  diskCapacity(uuid: string, disk: string): Promise<number> {
+    return this.#scheduler.change("measure a disk of", uuid, (domain) => capacityOf(domain, disk));
   }
 
   /** Shows a guest another size of a disk. */

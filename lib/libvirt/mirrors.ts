@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { guestDisks } from "../domain_xml/copies/backups.ts";
+import { KeyedMutex } from "../std/mutex.ts";
 import { GuestProfile } from "./apparmor.ts";
 import { BlockCopyFlag, PIVOT } from "./bindings/constants.ts";
 import type { Domain } from "./bindings/domain.ts";
 import type { Libvirt } from "./bindings/ffi.ts";
 import { cString } from "./bindings/memory.ts";
 import type { Scheduler } from "./calls/scheduler.ts";
+import { blockStatistics, unblockStatistics } from "./statistics_block.ts";
 
 // struct _virDomainBlockJobInfo { int type; unsigned long bandwidth; unsigned long long cur, end; }
 const INFO_WORDS = 4, DONE = 2, TOTAL = 3;
@@ -17,19 +19,30 @@ const PULL_JOB = 1;
 const COMMIT_JOBS: readonly number[] = [3, 4];
 
 /** Whether a block commit runs on any disk of a guest, whoever began it. */
-export async function isCommitting(domain: Domain): Promise<boolean> {
+export function isCommitting(domain: Domain): Promise<boolean> {
+  return hasJob(domain, COMMIT_JOBS);
+}
+
+async function hasJob(domain: Domain, types: readonly number[]): Promise<boolean> {
   for (const { target, tracked } of guestDisks(await domain.liveXml())) {
-    if (tracked === undefined) continue;
-    const [name, info] = [cString(target), new Int32Array(2 * INFO_WORDS)];
-    await domain.call((libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0));
-    if (COMMIT_JOBS.includes(info[0] ?? 0)) return true;
+    if (tracked !== undefined && types.includes(await jobType(domain, target) ?? 0)) return true;
   }
   return false;
+}
+
+/** The virDomainBlockJobType of a disk's job, if it has one. */
+async function jobType(domain: Domain, disk: string): Promise<number | undefined> {
+  const name = cString(disk);
+  const info = new Int32Array(2 * INFO_WORDS);
+  const jobs = await domain.call((libvirt, d) => libvirt.virDomainGetBlockJobInfo(d, name, info, 0));
+  return jobs > 0 ? info[0] : undefined;
 }
 
 /** Copies of the disks of running guests. `disk` is libvirt's name: vda. Errors are those of Hypervisor. */
 export class Mirrors {
   readonly #scheduler: Scheduler;
+  /** By VM. No pull may begin between the check for pulls and the return of the statistics. */
+  readonly #pulls = new KeyedMutex();
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
@@ -70,22 +83,43 @@ export class Mirrors {
     });
   }
 
-  /** virDomainBlockPull: fills a disk from its backing files, and then drops them. 0 MiB/s is unlimited. */
+  /**
+   * virDomainBlockPull: fills a disk from its backing files, and then drops them. A pull that runs already
+   * gets the new speed, and another job on the disk is left alone. See also {@link afterPull}.
+   * @param bandwidthMiB per second; 0 is unlimited
+   */
   async pull(uuid: string, disk: string, bandwidthMiB: number): Promise<void> {
     const name = cString(disk);
-    await this.#call(
-      "fill",
-      uuid,
-      (libvirt, d) => libvirt.virDomainBlockPull(d, name, BigInt(bandwidthMiB), 0),
-    );
+    const speed = BigInt(bandwidthMiB);
+    await this.#pulls.run(uuid, () =>
+      this.#scheduler.change("fill a disk of", uuid, async (domain) => {
+        const type = await jobType(domain, disk);
+        if (type !== undefined && type !== PULL_JOB) return;
+        await blockStatistics(domain);
+        await domain.call((libvirt, d) =>
+          type === PULL_JOB
+            ? libvirt.virDomainBlockJobSetSpeed(d, name, speed, 0)
+            : libvirt.virDomainBlockPull(d, name, speed, 0)
+        );
+      }));
   }
 
   /** Ends the {@link pull} of a disk, if it has one. What has been copied stays. */
   async stopPull(uuid: string, disk: string): Promise<void> {
-    if (!(await this.progress(uuid, disk)).isPull) return;
-    await this.cancel(uuid, disk).catch(async (error) => {
-      if ((await this.progress(uuid, disk)).isPull) throw error;
-    });
+    if ((await this.progress(uuid, disk)).isPull) {
+      await this.cancel(uuid, disk).catch(async (error) => {
+        if ((await this.progress(uuid, disk)).isPull) throw error;
+      });
+    }
+    await this.afterPull(uuid);
+  }
+
+  /** Call it when a {@link pull} has ended by itself. The last one gives the guest's disk statistics back. */
+  async afterPull(uuid: string): Promise<void> {
+    await this.#pulls.run(uuid, () =>
+      this.#scheduler.change("fill a disk of", uuid, async (domain) => {
+        if (!await hasJob(domain, [PULL_JOB])) await unblockStatistics(domain);
+      }));
   }
 
   /** virDomainBlockJobSetSpeed. 0 MiB/s is unlimited. */

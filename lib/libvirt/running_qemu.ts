@@ -2,6 +2,7 @@
 /** Which QEMU a guest runs on. After an update, that is no longer the installed one. */
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import { unescapeXml } from "../domain_xml/xml/element.ts";
+import { versionNumber } from "../model/version_number.ts";
 import type { Libc } from "../posix/libc.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { readQemuLog } from "./qemu_log.ts";
@@ -63,4 +64,14 @@ export async function versionAtStart(
     if (version !== undefined) return version;
   }
   return undefined;
+}
+
+/**
+ * {@link versionAtStart} as libvirt encodes versions.
+ * @param xml of the running guest
+ */
+export async function guestQemuVersion(xml: string): Promise<number | undefined> {
+  const name = libvirtName(xml);
+  const version = name === undefined ? undefined : await versionAtStart({ name });
+  return version === undefined ? undefined : versionNumber(version);
 }

@@ -243,9 +243,7 @@ export class StreamRun {
       const target = await this.#pullTarget(stream);
       if (target === undefined) return undefined;
       // An earlier virtxd may have begun it, and slowed it down.
-      const { exists, isPull } = await mirrors.progress(this.vm, target);
-      if (isPull) await mirrors.limit(this.vm, target, speedMiB ?? stream.bandwidth);
-      else if (!exists) await mirrors.pull(this.vm, target, speedMiB ?? stream.bandwidth);
+      await mirrors.pull(this.vm, target, speedMiB ?? stream.bandwidth);
       return target;
     });
     if (target === undefined) return this.#has(stream);
@@ -263,6 +261,7 @@ export class StreamRun {
     }
     // A migration that has ended the job shows once it has given up the lock.
     await work.exclusively(this.vm, VERB, () => vms.require(this.vm, VERB, WITH_GUEST));
+    await mirrors.afterPull(this.vm);
     if (await this.#pullTarget(stream) === undefined) return this.#has(stream);
     throw new VirtxError("storage", msg`QEMU has stopped copying "${stream.base}": a pool is full or fails`);
   }
@@ -355,6 +354,7 @@ export class StreamRun {
       const isOff = OFF.includes(vm.domain.runstate);
       if (!this.#has(stream) || (!isOff && await this.#pullTarget(stream))) return;
       if (isOff) await files.detach(stream);
+      else await hypervisor.mirrors.afterPull(this.vm); // it may have ended while no virtxd ran
       await files.sync(stream);
       await fault?.("stream.detached");
       await this.#edit((xml) =>
