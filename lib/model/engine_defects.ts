@@ -67,6 +67,36 @@ const DEFECTS = {
       "damage while the VM is off.",
     references: ["fixed by b8bfb1478d and 1d47eb6898"],
   },
+  qemu_ata_trim_deadlock: {
+    engine: "QEMU",
+    summary: "QEMU hangs for good if a job begins or ends while the guest trims a SATA or IDE disk",
+    versions: [{ before: "10.0.10" }, { from: "10.1", before: "10.2.3" }, { from: "11.0", before: "11.0.1" }],
+    versionNote: "Debian 12 and its backports have it, and Debian 13 had it until its package 10.0.10. The " +
+      "fix is taken to be in the 10.2 and 11.0 releases of the same day.",
+    consequence: "The guest is frozen, and has to be killed. Backups, replication, snapshots, disk moves, " +
+      "migrations and pauses all trigger it. QEMU offers TRIM on such disks also without `discard`, and " +
+      "Windows trims by itself.",
+    handling:
+      "On these versions, virtxd starts a guest whose SATA and IDE disks offer no TRIM, so `discard` " +
+      "has no effect on them. The definition does not change. That overrides a property of QEMU, so libvirt " +
+      "calls the guest tainted.",
+    remedy:
+      "Stop and start each VM with a SATA or IDE disk that virsh, or virtxd up to 0.6.0, has started. " +
+      "If a disk needs `discard`, move it to virtio or upgrade QEMU.",
+    references: ["caused by 7e5cdb345f", 'fixed by "ide: Minimal fix for deadlock between TRIM and drain"'],
+  },
+  qemu_stream_query: {
+    engine: "QEMU",
+    summary: "QEMU crashes if a disk's statistics are read just when its background copy ends",
+    versions: [{ before: "10.0.10" }, { from: "10.1", before: "10.2.2" }],
+    versionNote: "Debian 12 and its backports have it, and Debian 13 had it until its package 10.0.10.",
+    consequence: "The guest of a live restore or import ends as in a power failure. Any monitoring agent " +
+      "can cause that.",
+    handling: "On these versions, virtxd keeps libvirt from reading the guest's disk statistics for any " +
+      "program until the copy has ended. They are missing meanwhile, and libvirt logs a duplicate key " +
+      "`virtxd-copies-a-disk` for each attempt. That takes QMP commands, so libvirt calls the guest tainted.",
+    references: ["issue 3149", "fixed by 9dbfd4e28d"],
+  },
   qemu_throttled_job: {
     engine: "QEMU",
     summary: "QEMU crashes or hangs if a guest with a throttled disk is paused or reset during a backup",
@@ -77,7 +107,7 @@ const DEFECTS = {
     handling: "On every version, a virtio-blk disk gives up its I/O thread when it gets a limit, or is " +
       "restored live with one. A running guest keeps the thread until it is stopped.",
     remedy: "Stop and start a VM after you have limited one of its virtio-blk disks. If virtxd up to 0.5.0 " +
-      "or virsh set the limit, first run `virtx vm update VM --disk PATH,iothread=no`.",
+      "or virsh set the limit, first run `virtx vm modernize`.",
     references: ["issue 2276", "fixed by 2d19629581"],
   },
   qemu_ide_reset: {
@@ -118,6 +148,61 @@ const DEFECTS = {
     handling: "virtxd cannot prevent it, and reports the QEMU as hung.",
     remedy: "Upgrade QEMU before you delete snapshots of running VMs or move their disks.",
     references: ["caused by 004915a96a", "fixed by ae5a40e858"],
+  },
+  qemu_graph_lock_wakeup: {
+    engine: "QEMU",
+    summary: "QEMU can miss a wakeup and hang when a job begins or ends on a disk with an I/O thread",
+    versions: [{ from: "8.1", before: "10.0.10" }, { from: "10.1", before: "10.2.3" }],
+    versionNote:
+      "It is known from the fix, and was not seen in virtxd's tests. Debian 12's own QEMU is too " +
+      "old to have it. Whether 11.0.0 has it is unknown.",
+    consequence: "The guest hangs, and has to be killed.",
+    handling: "virtxd cannot prevent it, and reports the QEMU as hung.",
+    remedy: "Upgrade QEMU.",
+    references: ['fixed by "block/graph-lock: fix missed wakeup in bdrv_graph_co_rdunlock()"'],
+  },
+  qemu_queued_requests_race: {
+    engine: "QEMU",
+    summary: "QEMU can crash if two steps of a job follow each other closely on a disk with an I/O thread",
+    versions: [{ before: "10.0.7" }, { from: "10.1", before: "10.1.3" }],
+    versionNote: "It is known from the fix, and was not seen in virtxd's tests.",
+    consequence: "A request that the first step has held back runs during the second. The guest ends as in " +
+      "a power failure.",
+    handling: "virtxd cannot prevent it, and reports the crash.",
+    references: ['fixed by "block-backend: Fix race when resuming queued requests"'],
+  },
+  qemu_notifications_after_drain: {
+    engine: "QEMU",
+    summary: "A virtio disk with an I/O thread can stop taking requests after a backup or snapshot",
+    versions: [{ from: "8.1", before: "8.2.2" }],
+    versionNote: "It is known from the fix, which Proxmox added to its 8.1.5.",
+    consequence: "The guest's I/O to that disk hangs until the VM is restarted.",
+    handling: "virtxd cannot prevent it.",
+    remedy: "Upgrade QEMU.",
+    references: ['fixed by "virtio: Re-enable notifications after drain"'],
+  },
+  qemu_resize_deadlock: {
+    engine: "QEMU",
+    summary: "QEMU deadlocks when a running guest's disk with an I/O thread is enlarged",
+    versions: [{ from: "8.1", before: "8.1.4" }],
+    versionNote: "It is known from the fix, which Proxmox added to its 8.1.2.",
+    consequence: "The guest hangs, and has to be killed.",
+    handling: "virtxd cannot prevent it, and reports the QEMU as hung.",
+    remedy: "Upgrade QEMU, or enlarge disks while their VM is off.",
+    references: ["caused by 0c7d204f50", 'fixed by "block: Fix AioContext locking in qmp_block_resize()"'],
+  },
+  qemu_scsi_abort_deadlock: {
+    engine: "QEMU",
+    summary: "QEMU deadlocks when a guest aborts a slow request on virtio-scsi",
+    versions: [{ from: "10.0", before: "10.0.7" }, { from: "10.1", before: "10.1.3" }],
+    versionNote: "Debian 12's backports have it. Proxmox's users have seen it with FreeBSD guests.",
+    consequence: "The guest hangs, and has to be killed. Slow storage makes guests abort requests.",
+    handling: "virtxd cannot prevent it, and reports the QEMU as hung. virtio-blk disks are not affected.",
+    remedy: "Upgrade QEMU if VMs have virtio-scsi disks.",
+    references: [
+      "caused by da6eebb33b",
+      'fixed by "hw/scsi: avoid deadlock upon TMF request cancelling with VirtIO"',
+    ],
   },
   qemu_multifd_from_older: {
     engine: "QEMU",
@@ -267,6 +352,15 @@ const DEFECTS = {
     consequence: "The calls in progress fail, and the backup may fail. Guests keep running.",
     handling: "virtxd reconnects when libvirt is back. A backup only counts if libvirt reports its success.",
     references: ["release notes of 10.8.0"],
+  },
+  libvirt_agent_disks: {
+    engine: "libvirt",
+    summary: "A guest can crash libvirt with a malformed list of its disks",
+    versions: [{ before: "12.7" }],
+    versionNote: "The changelogs of Debian 12 and 13 show no fix.",
+    consequence: "The calls and migrations in progress fail. Guests keep running.",
+    handling: "virtxd never asks a guest agent for that list, on any version. `virsh guestinfo` does.",
+    references: ["CVE-2026-77158"],
   },
   libvirt_migration_shutdown: {
     engine: "libvirt",

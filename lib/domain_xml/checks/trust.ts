@@ -11,6 +11,7 @@ import { pathProblem } from "../../model/rules.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
 import { attribute, children, trimmedText, type XmlElement } from "../xml/element.ts";
 import { isKeptOwner } from "./image_owners.ts";
+import { onlyHidesTrim } from "../devices/ata_trim.ts";
 import { isMisplacedSecret } from "../devices/iscsi.ts";
 import { isPlaceholder } from "../mappings.ts";
 import { isMisplacedPoolSecret } from "../network_volumes.ts";
@@ -93,6 +94,8 @@ const RANDOM = ["/dev/urandom", "/dev/random"];
 function* reachesOf(of: XmlElement, ancestors: readonly XmlElement[], reach: Reach): Generator<string> {
   const { name } = of;
   const type = attribute(of, "type");
+  // A guest's XML has it from its start, and is kept with memory snapshots.
+  if (ancestors.length === 1 && onlyHidesTrim(of)) return;
   if (name.includes(":") || of.attributes.has("xmlns")) return yield `<${name}> is not an element of libvirt`;
   // libvirt ignores the prefix of an attribute, so it would read one that the rules below miss.
   const prefixed = [...of.attributes.keys()].find((key) => key.includes(":") && !key.startsWith("xmlns:"));

@@ -19,7 +19,7 @@ import { userDataToBoot } from "../changes/user_data.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
 import { collectInto, type Plan, refusedPlan, warningsAbout } from "../lifecycle/plan.ts";
 import type { LocalVms } from "../local/local_vms.ts";
-import { adaptingAll, equip, equipConsoles } from "./equipping.ts";
+import { adaptingAll, avoidDefects, equip, equipConsoles } from "./equipping.ts";
 import { seedOf, type SeedRequest } from "./seed.ts";
 
 /** Dependencies of {@link planStart}. */
@@ -86,7 +86,11 @@ export async function planStart(
       ...warningsAbout("cloud_init", (await seedOf(domain, { ...seed, assigned }))?.warnings ?? []),
     );
   }
-  const adapted = adaptingAll(once, adapt, await equipConsoles(hypervisor, uuid));
+  const isResumed = how.arrive !== undefined || resumption !== undefined;
+  const safely = isResumed
+    ? undefined
+    : await avoidDefects(hypervisor, domain, collectInto(warnings, "vmdef.disks"));
+  const adapted = adaptingAll(once, adapt, safely, await equipConsoles(hypervisor, uuid));
   const launch = how.arrive ?? resumption?.launch ?? (() => hypervisor.start(uuid, adapted));
   return { what, steps: { seed, launch }, obstacles: [], warnings, effects: [] };
 }
