@@ -16,6 +16,7 @@ import { BrowserGuard } from "./pipeline/browser_guard.ts";
 import { ConsoleGateway } from "./console/console_gateway.ts";
 import { addConsoleOperations, addScreenOperations } from "./routes/vms/consoles.ts";
 import type { ScreenUseCases } from "../vm/guest/screens.ts";
+import type { RiskOf } from "./pipeline/dry_run.ts";
 import { type EffectsOfEdit, Endpoints } from "./pipeline/endpoints.ts";
 import { EventFeed } from "./events/event_feed.ts";
 import { addEventOperations } from "./routes/events.ts";
@@ -95,6 +96,8 @@ export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServ
   readonly capabilities?: readonly string[];
   /** Without it, changes of objects report no effects. */
   readonly effectsOf?: EffectsOfEdit;
+  /** Without it, dry runs warn of no engine defect. */
+  readonly riskOf?: RiskOf;
   /** Without it, data that has no VM is closed to scoped tokens. */
   readonly data?: StoredData;
   /** Without it, there are no presets and no catalogue. */
@@ -247,6 +250,7 @@ export function createApp(o: ApiOptions): Api {
     ),
     auditing: o.audit?.auditing,
     effectsOf: o.effectsOf,
+    riskOf: o.riskOf,
     storage,
   });
   const tracking = new Tracking({ operations, inventory, hostUuid, storage });

@@ -24,6 +24,7 @@ import type { LogThreshold } from "./log.ts";
 import type { OpenFeatures } from "./open_features.ts";
 import { lazyPoolFiles } from "./pool_files.ts";
 import { readiness } from "./readiness.ts";
+import { operationWarning } from "../host/exposed_vms.ts";
 import { objectEffects } from "../vm/associations/object_effects.ts";
 import { openScheduling } from "./scheduling.ts";
 import type { Config } from "./settings.ts";
@@ -62,6 +63,7 @@ export async function serveApi(
     compat: config.compat,
     scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },
     effectsOf: (edit) => objectEffects({ hooks: parts.hooks, inventory, files, log }, edit),
+    riskOf: (operation, vm) => operationWarning(parts, operation, vm),
     hosts,
     unsure: parts.unsure,
     operations,

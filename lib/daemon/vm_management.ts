@@ -37,6 +37,8 @@ import { withMeasuredSizes } from "../vm/vm_details.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
+import { operationWarning } from "../host/exposed_vms.ts";
+import { crashCause } from "../libvirt/crash_cause.ts";
 import { END_OPERATION } from "../model/guest_end.ts";
 import { newIdOfHost } from "../model/cluster/host_id.ts";
 import { EndLog } from "../vm/guest/end_log.ts";
@@ -80,14 +82,21 @@ export async function openVms(
   const { files, tree, mount, storage, seals, objects: { hostSettings } } = parts;
   const due = `${directories.run}/${hostUuid}.autostart`;
   let hasBooted = false;
-  const operations = held.use(
+  const operations: Operations = held.use(
     await step(`can ${directories.run} be written?`, async () => {
       const path = `${directories.run}/${hostUuid}.operations`;
       // Every version makes that file, so without it this is the first virtxd since the host has booted.
-      hasBooted = await unlessMissing(Deno.stat(path)) === undefined;
+      hasBooted = parts.wasSoftRebooted || await unlessMissing(Deno.stat(path)) === undefined;
       if (hasBooted) await Deno.writeTextFile(due, "");
       const vmName = (vm: string): string | undefined => inventory.vm(vm)?.name;
-      return await Operations.open({ host: hostUuid, clock, log, vmName }, path);
+      return await Operations.open({
+        host: hostUuid,
+        clock,
+        log,
+        vmName,
+        riskOf: (op, vm) => operationWarning(parts, op, vm),
+        crashSince: (vm, since) => ends.crashSince(vm, since),
+      }, path);
     }),
   );
   const registry = new Registry({ tree, hostUuid, seal: seals?.definitions, fault });
@@ -118,13 +127,15 @@ export async function openVms(
     lacks: (host, name) => cluster.member(host)?.peer.capabilities.has(name) === false,
   });
   const unasked = (op: string, vm: string) => ({ id: newIdOfHost(hostUuid), op, vm, by: "virtxd" });
-  const ends = held.use(
+  const ends: EndLog = held.use(
     new EndLog({
       file: directories.stateFile(hostUuid, "guests.json"),
       hasBooted,
       monitor,
       hypervisor,
       leases: storage.leases,
+      crashCause,
+      health,
       announce: (vm, end) =>
         operations.run(unasked(END_OPERATION, vm), (control) => {
           control.warn(end.why);

@@ -24,6 +24,7 @@ import { watchLease } from "../vm/guest/lease_watch.ts";
 import { reportExhaustion } from "../host/exhaustion.ts";
 import { feedMemoryLedger } from "./memory_budget.ts";
 import { reportEmulation } from "../host/emulation.ts";
+import { ExposedVms } from "../host/exposed_vms.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -104,6 +105,8 @@ export function startWatchers(
       "look for emulated VMs",
       () => reportEmulation(monitor, config.domainType, health, hostName(monitor.uuid)),
     ).run();
+    const exposedVms = new ExposedVms(parts.hypervisor, monitor, health);
+    every(15_000, "look for VMs that an engine defect endangers", () => exposedVms.report()).run();
     const local = [directories.state, directories.run, "/var/lib/libvirt", "/var/log/libvirt"];
     every(30_000, "check what the host has left", async () => {
       const host = inventory.host(monitor.uuid);

@@ -22,6 +22,7 @@ import { caFindings, clusterProblems } from "./cluster_problems.ts";
 import { credentialProblems, NEW_CERTIFICATE } from "./credential_problems.ts";
 import { defectAdvice, type EngineReport, engineReport } from "./defect_advice.ts";
 import { engineVersions } from "./engine_versions.ts";
+import { exposureAdvice } from "./exposure_advice.ts";
 import { fenceProblems } from "../features/ha/doctor/fence_problems.ts";
 import { guestfsAdvice } from "../features/backups/doctor/guestfs_advice.ts";
 import { gfs2Findings, gfs2Host } from "./gfs2_problems.ts";
@@ -162,6 +163,8 @@ export async function diagnose(version: string): Promise<Diagnosis> {
   const versions = config &&
     await attempt(new Problems(), "the engines' versions", () => engineVersions(config.libvirtUri));
   const engines = versions?.map(engineReport);
+  const exposed = config && engines &&
+    await attempt(new Problems(), "the exposed VMs", () => exposureAdvice(config.libvirtUri));
   return {
     host: plan?.name ?? hostName(libc),
     cluster: credentials?.cluster ?? null,
@@ -174,6 +177,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
       ...forTokens ?? [],
       ..."away" in told ? [] : caFindings(told, "advice"),
       ...defectAdvice(engines ?? []),
+      ...exposed ?? [],
     ],
     ...engines && { engines },
     ...!("away" in told) && told.ha.failover && { failover: failoverTexts(told.ha) },

@@ -6,8 +6,8 @@
 import { isDeepStrictEqual } from "node:util";
 import { DiskBus } from "../model/enums.ts";
 import type { Disk } from "../model/vm.ts";
-import type { XmlNode } from "./xml/document.ts";
-import { attribute, element, type XmlElement } from "./xml/element.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
+import { attribute, child, children, element, trimmedText, type XmlElement } from "./xml/element.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 
 /** Namespace of `data-threadless`, which only virtxd uses. */
@@ -20,6 +20,25 @@ export function getsThread(disk: Disk): boolean {
 
 export function isThrottled({ iops, bandwidth }: Disk): boolean {
   return Boolean(iops || bandwidth);
+}
+
+/** The virtio-blk disks that have both a limit and an I/O thread. virtxd up to 0.5.0 and virsh make them. */
+export function throttledWithThread(domain: XmlElement): readonly XmlElement[] {
+  return children(child(domain, "devices"), "disk").filter(isThrottledWithThread);
+}
+
+export function withoutThrottledThreads(xml: string): string {
+  const document = XmlDocument.parse(xml, "domain");
+  for (const disk of document.root.child("devices")?.children.filter(isThrottledWithThread) ?? []) {
+    disk.child("driver")?.set("iothread", undefined);
+  }
+  return document.print();
+}
+
+function isThrottledWithThread(disk: XmlElement): boolean {
+  const limits = child(disk, "iotune")?.children.filter(({ name }) => name.includes("_sec")) ?? [];
+  return attribute(child(disk, "driver"), "iothread") !== undefined &&
+    limits.some((limit) => Number(trimmedText(limit)) > 0);
 }
 
 /** A disk of a domain with its setting `iothread`. */

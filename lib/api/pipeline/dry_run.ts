@@ -22,6 +22,9 @@ const PASSED = "With dry_run: nothing speaks against it";
 /** The dry run of a change of which nothing can be checked but the request and its sender. */
 export const ONLY_THE_REQUEST = (): void => {};
 
+/** The warning for an operation that endangers its VM's guest. A real run gets it from Operations. */
+export type RiskOf = (operation: string, vm: string) => Promise<Message | undefined> | undefined;
+
 /** The object that a dry run takes for deleted. @throws VirtxError invalid: it is no dry run */
 export function replacedIn(query: Readonly<Record<string, unknown>> | undefined): string | undefined {
   if (typeof query?.replaces !== "string") return undefined;
@@ -38,6 +41,7 @@ export function withDryRun<Query extends z.ZodObject, Body extends z.ZodType>(
   operation: Operation<Query, Body>,
   handler: OperationHandler<Query, Body>,
   storage: Responsive,
+  riskOf?: RiskOf,
 ): readonly [Operation<Query, Body>, OperationHandler<Query, Body>] {
   const { dryRun, answers } = operation;
   if (dryRun === undefined) return [operation, handler];
@@ -51,9 +55,10 @@ export function withDryRun<Query extends z.ZodObject, Body extends z.ZodType>(
       const check = async () => await dryRun(input);
       const needsStorage = operation.failures?.includes("storage");
       const warning = await (needsStorage ? onStorage(storage, msg`make a dry run`, check) : check());
-      if (warning instanceof Response) return warning;
+      const risk = await riskOf?.(operation.id, input.uuid);
+      if (warning instanceof Response) return addWarning(warning, risk);
       return addWarning(
-        respondEmpty(204),
+        addWarning(respondEmpty(204), risk),
         typeof warning === "string" || warning instanceof Message ? warning : undefined,
       );
     },

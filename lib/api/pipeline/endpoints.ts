@@ -4,7 +4,7 @@ import type { MessageLike } from "../../model/message.ts";
 import { Hono } from "hono";
 import type * as z from "zod";
 import { recordingEdits } from "./audit_details.ts";
-import { withDryRun } from "./dry_run.ts";
+import { type RiskOf, withDryRun } from "./dry_run.ts";
 import { type BodyReader, NO_BODY } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
@@ -61,6 +61,7 @@ export class Endpoints {
   readonly #rights: Rights;
   readonly #auditing: Auditing | undefined;
   readonly #storage: Responsive;
+  readonly #riskOf: RiskOf | undefined;
 
   constructor(
     o: {
@@ -72,6 +73,7 @@ export class Endpoints {
       readonly rights: Rights;
       readonly auditing?: Auditing | undefined;
       readonly storage?: Responsive | undefined;
+      readonly riskOf?: RiskOf | undefined;
       readonly effectsOf?: EffectsOfEdit | undefined;
     },
   ) {
@@ -84,6 +86,7 @@ export class Endpoints {
     this.#rights = o.rights;
     this.#auditing = o.auditing;
     this.#storage = o.storage ?? ALWAYS_RESPONSIVE;
+    this.#riskOf = o.riskOf;
     this.#app.notFound((c) => this.#paths.answer(c.req.raw));
     this.#app.onError((error, c) => {
       c.env.failure = error;
@@ -100,7 +103,7 @@ export class Endpoints {
   ): void {
     const change: OperationHandler<Query, Body> = (input) =>
       answer((declared.tracked ? detached(input) : input) as Parameters<typeof answer>[0]);
-    const [operation, work] = withDryRun(declared, change, this.#storage);
+    const [operation, work] = withDryRun(declared, change, this.#storage, this.#riskOf);
     const { method, path } = operation;
     const handler = method === "get" ? work : withEffects(work);
     this.#descriptions.push(() => describeOperation(operation));

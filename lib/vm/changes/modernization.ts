@@ -12,6 +12,8 @@ import {
   withDevice,
   withRootPorts,
 } from "../../domain_xml/devices/standard_devices.ts";
+import { throttledWithThread, withoutThrottledThreads } from "../../domain_xml/threadless.ts";
+import { readXml } from "../../domain_xml/xml/read.ts";
 import { writeTuning } from "../../domain_xml/tuning.ts";
 import { localVariables, variablesFile, withVariablesFile } from "../../domain_xml/copies/variables.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
@@ -47,6 +49,7 @@ const STEPS: readonly ((parts: StepParts, vm: string, xml: string) => Promise<St
   closeScreens,
   upgradeMachine,
   tune,
+  dropThrottledThreads,
 ];
 
 const TUNED_ELEMENTS = {
@@ -155,6 +158,14 @@ async function tune({ platform }: StepParts, _vm: string, xml: string): Promise<
   ).map(([, words]) => words);
   if (gains.length === 0) return [];
   return [{ name: "performance", what: `tune ${gains.join(", ")}`, edit: (xml) => tuned(xml).print() }];
+}
+
+/** The disk then is as virtxd would create it, so no setting changes. Memory snapshots stay usable. */
+function dropThrottledThreads(_parts: StepParts, _vm: string, xml: string): Steps {
+  if (throttledWithThread(readXml(xml, "domain")).length === 0) return [];
+  const what =
+    "take the I/O thread from its virtio-blk disks with a limit, with which a backup can crash QEMU";
+  return [{ name: "throttled_disks", what, edit: withoutThrottledThreads }];
 }
 
 /** A saved memory only fits the machine that it was saved from. */

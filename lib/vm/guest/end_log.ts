@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { logFailure, logPeriodicFailure, unlessDefect } from "../../diagnostics/defect.ts";
+import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { isGuarded } from "../../domain_xml/devices/leases.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
@@ -19,13 +20,16 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { Runstate } from "../../model/enums.ts";
 import { isAway } from "../../model/error.ts";
 import { END_CAUSES, type EndCause, type GuestEnd } from "../../model/guest_end.ts";
+import type { Message } from "../../model/message.ts";
 import { replacePrivateFile } from "../../posix/private_file.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
 import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { Coalescer } from "../../std/coalescer.ts";
+import { delay } from "../../std/delay.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { Job } from "../../std/regularly.ts";
+import { type Crash, Crashes, CrashSchema, describeCrash } from "./crashes.ts";
 
 /** How long a request explains an end. A guest may ignore it, and end for another reason much later. */
 const REQUEST_MS = 600_000;
@@ -33,6 +37,11 @@ const REQUEST_MS = 600_000;
 const WATCHDOG_MS = 10_000;
 /** What a lost lease looks like to libvirt. */
 const KILLED: readonly EndCause[] = ["signal", "crashed", "host_down", "unknown"];
+/** The ends that are the fault of QEMU or of another program. */
+const CRASHES: readonly EndCause[] = ["signal", "crashed"];
+/** libvirt fails the calls to a dead QEMU a moment before it reports the end. */
+const END_EVENT_MS = 2_000;
+const END_POLL_MS = 20;
 
 const Run = z.object({
   /** Set if the host has booted since it started. */
@@ -41,6 +50,8 @@ const Run = z.object({
   expected: z.object({ by: z.enum(["stop", "kill", "io_error", "watchdog"]), until: z.number() }).optional(),
   /** When its lease expired. Stored, because the host's watchdog may fire next. */
   expired: z.number().optional(),
+  /** Of its QEMU, to find it in the kernel's log. */
+  pid: z.number().optional(),
 });
 type Run = z.infer<typeof Run>;
 const Stored = z.object({
@@ -49,6 +60,7 @@ const Stored = z.object({
     z.string(),
     z.object({ cause: z.string(), why: z.string(), at: z.number(), restarts: z.boolean() }),
   ),
+  crashes: z.record(z.string(), CrashSchema).optional(),
 });
 
 /** Dependencies of {@link EndLog}. */
@@ -61,9 +73,12 @@ export interface EndLogOptions {
     HostMonitor,
     "domain" | "domains" | "ends" | "isShuttingDown" | "onEvent" | "onSample"
   >;
-  readonly hypervisor: Pick<Hypervisor, "state" | "qemuPid" | "wasKilled" | "announceEnd">;
+  readonly hypervisor: Pick<Hypervisor, "driver" | "state" | "qemuPid" | "wasKilled" | "announceEnd">;
   readonly leases: Pick<Leases, "secondsLeft" | "member">;
   readonly announce: (vm: string, end: GuestEnd) => void;
+  /** See libvirt/crash_cause.ts. */
+  readonly crashCause: (name: string, pid: number | undefined) => Promise<string | undefined>;
+  readonly health: Health;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -76,6 +91,9 @@ export class EndLog implements AsyncDisposable {
   readonly #o: EndLogOptions;
   readonly #runs = new Map<string, Run>();
   readonly #ends = new Map<string, GuestEnd>();
+  readonly #crashes: Crashes;
+  /** By VM, while the logs are searched for the cause of its crash. */
+  readonly #searches = new Map<string, Promise<void>>();
   /** The runs from the file that this process has not seen alive. */
   readonly #inherited = new WeakSet<Run>();
   readonly #ending = new WeakSet<Run>();
@@ -84,12 +102,14 @@ export class EndLog implements AsyncDisposable {
 
   constructor(options: EndLogOptions) {
     this.#o = options;
+    this.#crashes = new Crashes(options.health, (vm) => options.monitor.domain(vm)?.summary.name ?? vm);
   }
 
   async start(): Promise<void> {
     const { file, hasBooted, monitor, log } = this.#o;
     const stored = Stored.safeParse(parseIfJson(await readIfAny(file).catch(() => "") ?? "")).data;
     for (const [vm, end] of Object.entries(stored?.ends ?? {})) this.#ends.set(vm, end);
+    for (const [vm, crash] of Object.entries(stored?.crashes ?? {})) this.#crashes.set(vm, crash);
     for (const [vm, run] of Object.entries(stored?.runs ?? {})) {
       this.#runs.set(vm, run);
       this.#inherited.add(run);
@@ -122,6 +142,29 @@ export class EndLog implements AsyncDisposable {
     if (!end?.restarts) return;
     this.#ends.set(vm, { ...end, restarts: false });
     await this.#writes.run("all");
+  }
+
+  /** Whether the VM is off because its QEMU has died, and nobody has started or stopped it since. */
+  isCrashed(vm: string): boolean {
+    return this.#crashes.all.get(vm)?.isOpen === true;
+  }
+
+  /** Ends the problem of a crash, for a VM that is to stay off. */
+  async acceptCrash(vm: string): Promise<void> {
+    if (this.#crashes.close(vm)) await this.#writes.run("all");
+  }
+
+  /** Why the VM's QEMU has died since this time, if it has. Waits for an end that is about to be reported. */
+  async crashSince(vm: string, since: number): Promise<Message | undefined> {
+    const run = this.#runs.get(vm);
+    if (run && !run.expected && this.#o.hypervisor.driver === "QEMU" && !this.hasQemu(vm)) {
+      for (let ms = 0; ms < END_EVENT_MS && this.#runs.get(vm) === run; ms += END_POLL_MS) {
+        await delay(END_POLL_MS);
+      }
+    }
+    await this.#searches.get(vm);
+    const crash = this.#crashes.all.get(vm);
+    return crash && crash.at > since ? describeCrash(crash) : undefined;
   }
 
   /** Runs a request that ends a guest. It still counts after a timeout, since QEMU may obey late. */
@@ -184,6 +227,7 @@ export class EndLog implements AsyncDisposable {
     for (const known of [this.#runs, this.#ends]) {
       for (const vm of known.keys()) if (!monitor.domain(vm) && known.delete(vm)) this.#store();
     }
+    for (const vm of this.#crashes.all.keys()) if (!monitor.domain(vm)) this.#crashes.set(vm, undefined);
     for (const domain of monitor.domains()) {
       const { uuid: vm } = domain, run = this.#runs.get(vm);
       if (this.#held.disposed) return;
@@ -221,7 +265,8 @@ export class EndLog implements AsyncDisposable {
   }
 
   #begin(vm: string): void {
-    this.#runs.set(vm, {});
+    this.#runs.set(vm, { pid: this.#o.hypervisor.qemuPid(vm, this.#libvirtName(vm)) });
+    this.#crashes.close(vm);
     inBackground(this.cancelRestart(vm));
     this.#store();
   }
@@ -251,8 +296,23 @@ export class EndLog implements AsyncDisposable {
       const fields = { vm, name: monitor.domain(vm)?.summary.name, cause, at: new Date(at).toISOString() };
       log[cause === "shutdown" ? "info" : "warn"]("a guest has ended", { ...fields, reason: end.why });
       announce(vm, end);
+      if (CRASHES.includes(cause)) this.#recordCrash(vm, run, { at, why: end.why, isOpen: isOff });
     }
     this.#store();
+  }
+
+  /** The problem does not wait for the logs. */
+  #recordCrash(vm: string, { pid }: Run, crash: Crash): void {
+    const { crashCause, log } = this.#o;
+    this.#crashes.set(vm, crash);
+    const search = crashCause(this.#libvirtName(vm) ?? vm, pid).then((cause) => {
+      const now = this.#crashes.all.get(vm);
+      if (cause === undefined || now?.at !== crash.at) return;
+      this.#crashes.set(vm, { ...now, cause });
+      this.#store();
+    }, (error) => logFailure(log, "warn", "cannot read why a QEMU has died", error, { vm }));
+    this.#searches.set(vm, search);
+    inBackground(search.finally(() => this.#searches.delete(vm)));
   }
 
   async #hasLostLease(vm: string, run: Run): Promise<boolean> {
@@ -287,6 +347,7 @@ export class EndLog implements AsyncDisposable {
     const text = JSON.stringify({
       runs: Object.fromEntries(this.#runs),
       ends: Object.fromEntries(this.#ends),
+      crashes: Object.fromEntries(this.#crashes.all),
     });
     await replacePrivateFile(this.#o.file, text).catch((error) =>
       logFailure(this.#o.log, "warn", "cannot record which guests run", error)

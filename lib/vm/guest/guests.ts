@@ -57,7 +57,12 @@ export interface GuestsOptions extends StartPlanOptions {
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   readonly powerOffs: PowerOffs;
-  readonly ends?: Pick<EndLog, "of" | "expecting" | "cancelRestart" | "hasQemu" | "showIfGone"> | undefined;
+  readonly ends?:
+    | Pick<
+      EndLog,
+      "of" | "expecting" | "cancelRestart" | "hasQemu" | "showIfGone" | "isCrashed" | "acceptCrash"
+    >
+    | undefined;
   readonly inventory: Inventory;
   readonly runs: Pick<BackupRuns, "giveWay">;
   readonly clocks: Pick<GuestClocks, "confirm">;
@@ -131,6 +136,9 @@ export class Guests {
       if (OFF.includes(vms.find(uuid, "stop").runstate)) return;
       // libvirt may hang on the dead guest until the storage is back, and clients wait for it to be off.
       if (mode.isDryRun ? !ends.hasQemu(uuid) : ends.showIfGone(uuid)) return;
+    }
+    if (ends?.isCrashed(uuid) && OFF.includes(vms.find(uuid, "stop").runstate)) {
+      return mode.isDryRun ? undefined : await ends.acceptCrash(uuid);
     }
     const stop = () =>
       this.#stop(uuid, force, mode).catch(async (error) => {

@@ -13,6 +13,7 @@ import { forArchitecture } from "../../model/definition/for_architecture.ts";
 import { withImpliedGenid } from "../../model/definition/generation_id.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
+import { jobWarning } from "../../host/exposed_vms.ts";
 import { type Message, messageAt, type MessageLike, msg, safe } from "../../model/message.ts";
 import type { EditStep } from "../../model/live_edit.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
@@ -237,6 +238,9 @@ export async function planUpdate(
   const guest = hasGuest ? await edit.preview(xml, newXml) : undefined;
   if (guest?.obstacles.length) {
     return { ...refusedPlan(what, guest.obstacles, warnings), guestSteps: guest.steps };
+  }
+  if (guest?.steps.some(({ field, when }) => when === "now" && field === "disks")) {
+    warnings.push(...warningsAbout("vmdef.disks", [await jobWarning(o.hypervisor, { uuid, xml }, "drain")]));
   }
   if (edit instanceof GuestEdit) await edit.checkHotplug(xml, newXml);
   const replaces = hasGuest ? undefined : await source.machineState?.(uuid, vmdef, newXml);

@@ -26,7 +26,8 @@ import {
 import type { OperationState } from "../../wire/operations.ts";
 import { UnsettledChange } from "./unsettled_change.ts";
 import { STREAM_OPERATION } from "../../model/disk_stream.ts";
-import { messageAt, msg, safe, withFields } from "../../model/message.ts";
+import { END_OPERATION } from "../../model/guest_end.ts";
+import { type Message, messageAt, msg, safe, withFields } from "../../model/message.ts";
 
 /** How long an operation is kept after its end. */
 const KEPT_MS = 24 * 60 * 60 * 1000;
@@ -83,6 +84,10 @@ export interface OperationsOptions {
   readonly clock: Clock;
   readonly log: Logger;
   readonly vmName?: (vm: string) => string | undefined;
+  /** The warning for an operation that endangers its guest. */
+  readonly riskOf?: (op: string, vm: string) => Promise<Message | undefined> | undefined;
+  /** Why a guest's QEMU has died since this time, if it has. */
+  readonly crashSince?: (vm: string, since: number) => Promise<Message | undefined>;
 }
 
 interface Entry extends KeptOperation {
@@ -292,7 +297,7 @@ export class Operations implements Disposable {
     let result: T;
     try {
       unlessCancelled(course, msg`Cannot start the operation`);
-      result = await course.carryOut(() => work(course));
+      result = await this.#watchingGuest(kept.operation, course, () => course.carryOut(() => work(course)));
     } catch (error) {
       if (error instanceof UnsettledChange) {
         inBackground(this.#endWithChange(kept, error.settled));
@@ -314,6 +319,26 @@ export class Operations implements Disposable {
       ...effects.length > 0 && { effects },
       ...warning && withFields("warning", warning),
     });
+    return result;
+  }
+
+  /** Runs an operation's work, and has its outcome say what it has risked and whether its guest has died. */
+  async #watchingGuest<T>(
+    { op, vm, started }: TrackedOperation,
+    course: OperationHandle,
+    work: () => Promise<T>,
+  ): Promise<T> {
+    const { riskOf, crashSince } = this.#o;
+    if (riskOf === undefined || crashSince === undefined || op === END_OPERATION) return await work();
+    const risk = await riskOf(op, vm);
+    if (risk) course.warn(risk);
+    const result = await work().catch(async (error) => {
+      const isPlain = error instanceof VirtxError && !(error instanceof UnsettledChange);
+      const crash = isPlain ? await crashSince(vm, started) : undefined;
+      throw crash ? VirtxError.wrap(error, msg`The guest has ended meanwhile, because ${crash}`) : error;
+    });
+    const crash = await crashSince(vm, started);
+    if (crash) course.warn(msg`its guest has ended meanwhile, because ${crash}`);
     return result;
   }
 

@@ -2,6 +2,7 @@
 import { isDefect } from "../../diagnostics/defect.ts";
 import { layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
 import { mayBeUnfinished } from "../../domain_xml/copies/snapshots.ts";
+import { jobWarning } from "../../host/exposed_vms.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -24,7 +25,7 @@ import { QUICK, Tidying } from "./tidying.ts";
 import { beginScratchCopy, planScratchCopy, type ScratchCopyOptions } from "./scratch_copy.ts";
 import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
-import { type MessageLike, msg, safe } from "../../model/message.ts";
+import { allWarnings, type MessageLike, msg, safe } from "../../model/message.ts";
 import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
@@ -63,9 +64,14 @@ export class LiveClones implements LiveCloning {
       },
     );
     // Whether an agent freezes the guest only shows in the run.
-    return hasConnectedAgent(await this.o.hypervisor.liveXml(uuid))
-      ? undefined
-      : await this.#crashWarning(uuid);
+    const hasAgent = hasConnectedAgent(await this.o.hypervisor.liveXml(uuid));
+    return allWarnings([await this.#risk(uuid, sources), !hasAgent && await this.#crashWarning(uuid)]);
+  }
+
+  async #risk(uuid: string, sources: readonly string[]): Promise<MessageLike | undefined> {
+    const xml = this.o.monitor.domain(uuid)?.xml;
+    const job = sources.some(lacksSnapshots) ? "backup" : "drain";
+    return xml === undefined ? undefined : await jobWarning(this.o.hypervisor, { uuid, xml }, job);
   }
 
   async apply(uuid: string, plan: ChangePlan, control?: OperationControl): Promise<void> {
@@ -91,6 +97,8 @@ export class LiveClones implements LiveCloning {
     const { runs, vms, snapshots, monitor } = this.o;
     const { uuid, verb, control } = request;
     runs.requireNone(uuid, vms.what(uuid, verb));
+    const risk = await this.#risk(uuid, request.sources);
+    if (risk) control?.warn(risk);
     const copy = async (stopped: AbortSignal): Promise<T> => {
       const signal = alsoAbortedBy(control?.signal, stopped);
       if (request.sources.some(lacksSnapshots)) return await this.#readScratchCopy(request, signal, task);

@@ -92,12 +92,8 @@ export class KnownVm {
     try {
       await this.desk.host.exec(["virsh", "-q", lines.join(";")]);
     } catch (error) {
-      // If the QEMU has ended, only these logs say why, and they go with the lab.
-      const { stdout } = await this.desk.sh(
-        `tail -n 10 /var/log/libvirt/qemu/${this.uuid}.log /var/log/libvirt/libvirtd.log`,
-      );
       const daemonLog = this.desk.cluster.daemon(this.at).process.output.slice(-3_000);
-      throw new Error(`Cannot write to ${this.name}:\n${stdout}${daemonLog}`, { cause: error });
+      throw new Error(`Cannot write to ${this.name}:\n${daemonLog}`, { cause: error });
     }
   }
 

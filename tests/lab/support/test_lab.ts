@@ -4,6 +4,7 @@ import { Lab, type LabOptions } from "../../../scripts/lab/lab.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { thisProcess } from "../../../scripts/lab/process_identity.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
+import { keepCrashLogs } from "./crash_logs.ts";
 import { certifier } from "./secured_hosts.ts";
 
 /**
@@ -62,6 +63,7 @@ export class TestLab implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     Deno.removeSignalListener("SIGTERM", this.#terminate);
+    await keepCrashLogs(this.lab);
     await Lab.down(this.lab.name);
   }
 }

@@ -51,12 +51,15 @@ class Scene {
           state: this.#reason === undefined ? DomainState.running : DomainState.shutoff,
           reason: this.#reason,
         }),
+      driver: "QEMU",
       qemuPid: () => this.pid,
       wasKilled: () => false,
       announceEnd: () => this.shownOff++,
     },
     leases: { secondsLeft: () => Promise.resolve(this.left) },
     announce: (_vm: string, { cause }: { cause: string }) => this.announced.push(cause),
+    crashCause: (_name: string, pid: number) => Promise.resolve(`segfault in ${pid}`),
+    health: this.health,
     clock: () => this.now,
     log: silentLogger,
   };
@@ -206,4 +209,49 @@ Deno.test("a guest that sanlock has killed is shown as off once, and not while i
     await scene.lease(0);
     assert.equal(scene.shownOff, shownOff);
   }
+});
+
+Deno.test("a QEMU that crashes or is killed is a problem with its cause, until the next start or stop", async () => {
+  await using directory = await TempDir.create();
+  const crashed =
+    'VM "web" is off, because QEMU crashed or was killed, perhaps by the OOM killer (segfault in 1)';
+  const steps: typeof STEPS = { ...STEPS, accept: (scene) => scene.ends.acceptCrash(VM) };
+  const cases = {
+    "crash": crashed,
+    "crash, restart": crashed,
+    "missed crash": crashed,
+    "stop, crash": crashed,
+    "sigterm, exit": 'VM "web" is off, because another program sent QEMU a signal (segfault in 1)',
+    "crash, start": "",
+    "crash, accept, restart": "",
+    "kill, crash": "",
+    "exit": "",
+    "destroy": "",
+    "reboot": "",
+    "expiry, crash": "",
+  };
+  for (const [names, expected] of Object.entries(cases)) {
+    const scene = new Scene(directory.at(names));
+    await scene.daemon();
+    for (const name of names.split(", ")) {
+      if (name === "restart") scene.health.clear(`crash ${VM}`); // a new daemon knows nothing
+      await (steps[name] ?? assert.fail(name))(scene);
+    }
+    await scene.ends[Symbol.asyncDispose]();
+    const problems = scene.health.conditions.filter(({ code }) => code === "vm_crashed");
+    assert.equal(problems.map(({ reason }) => reason).join(), expected, names);
+  }
+});
+
+Deno.test("crashSince waits for the end of a QEMU that is gone, and ignores earlier crashes", async () => {
+  await using directory = await TempDir.create();
+  const scene = new Scene(directory.at("guests.json"));
+  await scene.daemon();
+  await using ends = scene.ends;
+  assert.equal(await ends.crashSince(VM, 0), undefined);
+  scene.pid = undefined;
+  const asked = ends.crashSince(VM, scene.now - 1);
+  await stopped(StoppedDetail.failed)(scene);
+  assert.match(String(await asked), /^QEMU crashed .* \(segfault in 1\)$/);
+  assert.equal(await ends.crashSince(VM, scene.now), undefined);
 });
