@@ -40,6 +40,7 @@ export const STACK_TESTS: readonly string[] = [
   "long/layered_disks",
   "long/live_clone",
   "long/migration_blockers",
+  "long/trimming_guest",
 ].map((name) => `tests/${name}_test.ts`);
 
 /** The step that builds a stack's root if it has to, and reports on its QEMU and libvirt. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Shows that `deno task test stacks` is worth its time: it finds two faults that release 0.5.0 was shipped
- * with.
+ * Shows that `deno task test stacks` is worth its time: it finds faults that releases were shipped with.
  */
 import assert from "node:assert/strict";
 import { run } from "../../scripts/command.ts";
@@ -9,14 +8,15 @@ import { ROOT } from "../../scripts/paths.ts";
 import { STACK_TESTS } from "../../scripts/test/stack_tests.ts";
 
 const RELEASE_0_5_0 = "50cb5d88";
+const RELEASE_0_6_0 = "e482d40f7";
 /** This includes building the stack's root and the release. */
 const TIMEOUT_MS = 60 * 60_000;
 
-/** Runs one of the stacks' test files with the executable of 0.5.0, which must fail. Returns the output. */
-async function failingRun(stack: string, file: string): Promise<string> {
+/** Runs a test file of the stacks with the executable of a release, which must fail. Returns the output. */
+async function failingRun(stack: string, file: string, release = RELEASE_0_5_0): Promise<string> {
   assert.ok(STACK_TESTS.includes(file), `the stacks do not run ${file}`);
   const runner = [Deno.execPath(), "run", "--allow-all", `${ROOT}/scripts/test.ts`];
-  const args = ["stacks", "--stack", stack, "--release", RELEASE_0_5_0, "--no-build", file];
+  const args = ["stacks", "--stack", stack, "--release", release, "--no-build", file];
   const { code, stdout, stderr } = await run([...runner, ...args], { cwd: ROOT, timeoutMs: TIMEOUT_MS });
   assert.equal(code, 1, stdout + stderr);
   assert.match(stdout, /\n\d+ passed, [1-9]\d* failed\n$/);
@@ -32,4 +32,10 @@ Deno.test("the stacks find that 0.5.0 loses a guest's writes on the QEMU of back
 Deno.test("the stacks find that 0.5.0 fails to migrate a VM after a backup on libvirt 12", async () => {
   const output = await failingRun("sid", "tests/lab/migration_bitmaps_test.ts");
   assert.match(output, /Bitmap already exists/);
+});
+
+Deno.test("the stacks find that 0.6.0 hangs a trimming guest, and lets a monitor crash a live restore", async () => {
+  const output = await failingRun("backports", "tests/long/trimming_guest_test.ts", RELEASE_0_6_0);
+  assert.match(output, /the QEMU of restless hangs/);
+  assert.match(output, /the QEMU of restored\d has crashed/);
 });

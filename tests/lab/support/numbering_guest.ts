@@ -45,12 +45,14 @@ export interface NumberingOptions {
 
 /** A VM whose guest keeps writing numbered sectors, so that each acknowledged write can be checked. */
 export class NumberingGuest {
-  private constructor(
+  /** @param targets the disks that get each number, by libvirt's names */
+  constructor(
     /** On the VM's host. Change it after a migration. */
     public desk: CliHost,
     readonly name: string,
     readonly uuid: string,
     private readonly sizeMiB: number,
+    readonly targets: readonly string[] = ["vda"],
   ) {}
 
   /** Creates the VM, which is off. Its disk has small clusters, and so many tables for its size. */
@@ -73,7 +75,7 @@ export class NumberingGuest {
   /** Another VM with such a disk, such as a restored one. */
   async sibling(name: string): Promise<NumberingGuest> {
     const uuid = await this.desk.must(`virtx vm get ${name} --state -o 'template={uuid}'`);
-    return new NumberingGuest(this.desk, name, uuid.trim(), this.sizeMiB);
+    return new NumberingGuest(this.desk, name, uuid.trim(), this.sizeMiB, this.targets);
   }
 
   /**
@@ -115,9 +117,9 @@ export class NumberingGuest {
     await this.writesMore();
     await this.desk.must(`virsh suspend ${this.uuid}`); // QEMU then flushes its tables
     const count = await this.acknowledged();
-    const present = await this.#numbersOnDisk(count);
+    const disks = await this.#numbersOnDisks(count);
     await this.desk.must(`virsh resume ${this.uuid}`);
-    this.#requireAll(present, count);
+    for (const [target, present] of disks) this.#requireAll(target, present, count);
   }
 
   /**
@@ -128,21 +130,36 @@ export class NumberingGuest {
     const before = await this.acknowledged();
     await job();
     const copy = await this.sibling(name);
-    const present = await copy.#numbersOnDisk(await this.acknowledged() + 1);
-    copy.#requireAll(present, Math.max(before, ...present));
+    const disks = await copy.#numbersOnDisks(await this.acknowledged() + 1);
+    // A number goes to one disk after the other, so the last one may be missing on some.
+    const onAllDisks = Math.max(before, ...disks.values().map((present) => Math.max(...present) - 1));
+    for (const [target, present] of disks) {
+      copy.#requireAll(target, present, Math.max(onAllDisks, ...present));
+    }
     await this.check();
     return copy;
   }
 
   /** A shell expression for the file that the guest writes to. */
   get top(): string {
-    return `$(virsh -q domblklist ${this.uuid} | awk '$1 == "vda" { print $2 }')`;
+    return this.#topOf("vda");
+  }
+
+  #topOf(target: string): string {
+    return `$(virsh -q domblklist ${this.uuid} | awk '$1 == "${target}" { print $2 }')`;
+  }
+
+  async #numbersOnDisks(count: number): Promise<ReadonlyMap<string, ReadonlySet<number>>> {
+    const disks = new Map<string, ReadonlySet<number>>();
+    for (const target of this.targets) disks.set(target, await this.#numbersOnDisk(target, count));
+    return disks;
   }
 
   /** Those of 1 to `count` that are in their sectors. */
-  async #numbersOnDisk(count: number): Promise<ReadonlySet<number>> {
+  async #numbersOnDisk(target: string, count: number): Promise<ReadonlySet<number>> {
+    const top = this.#topOf(target);
     const dump = await this.desk.must(
-      `top=${this.top}; seq -f 'read -v %.0f 4' ${STRIDE_BYTES} ${STRIDE_BYTES} ${count * STRIDE_BYTES} |
+      `top=${top}; seq -f 'read -v %.0f 4' ${STRIDE_BYTES} ${STRIDE_BYTES} ${count * STRIDE_BYTES} |
         qemu-io -r -U -f \${top##*.} $top`,
     );
     const present = new Set<number>();
@@ -153,12 +170,12 @@ export class NumberingGuest {
     return present;
   }
 
-  #requireAll(present: ReadonlySet<number>, count: number): void {
+  #requireAll(target: string, present: ReadonlySet<number>, count: number): void {
     const lost = Array.from({ length: count }, (_, at) => at + 1).filter((number) => !present.has(number));
     const some = lost.slice(0, 10).join(", ");
     assert.ok(
       lost.length === 0,
-      `${this.name} has lost ${lost.length} of ${count} acknowledged writes: ${some}`,
+      `${this.name} has lost ${lost.length} of ${count} acknowledged writes on ${target}: ${some}`,
     );
   }
 

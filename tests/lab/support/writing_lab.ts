@@ -13,17 +13,20 @@ export interface WritingLab extends AsyncDisposable {
   readonly two: CliHost;
 }
 
-/** Two hosts with a shared and a local pool, for all the jobs that copy a running guest's disk. */
-export async function writingLab(options: LabDaemonOptions = {}): Promise<WritingLab> {
+/**
+ * Two hosts with a shared and a local pool, for all the jobs that copy a running guest's disk. With one host,
+ * `two` is that host as well.
+ */
+export async function writingLab(options: LabDaemonOptions = {}, hosts = 2): Promise<WritingLab> {
   await using starting = new AsyncDisposableStack();
-  const lab = starting.use(await TestLab.up({ hosts: 2 }));
-  for (const n of [1, 2]) {
+  const lab = starting.use(await TestLab.up({ hosts }));
+  for (let n = 1; n <= hosts; n++) {
     const mount = `mkdir -p /var/lib/pool ${LOCAL_POOL} && mount --bind /var/lib/pool ${LOCAL_POOL}`;
     await lab.host(n).exec(["sh", "-c", mount]);
   }
   const cluster = starting.use(await LabCluster.start(lab, options));
   const one = await CliHost.set(cluster, 1);
-  const two = await CliHost.set(cluster, 2);
+  const two = hosts === 1 ? one : await CliHost.set(cluster, 2);
   const started = starting.move();
   return { cluster, one, two, [Symbol.asyncDispose]: () => started.disposeAsync() };
 }
