@@ -11,7 +11,7 @@ const UNCOUNTED: readonly string[] = Object.values({
   "needs Ceph": "StorageAddNetwork",
   "needs a vSphere": "ImportLoginSet",
   "needs guests that run, and only calls other routes": "ClusterTest",
-  "is only sent while a transfer stalls, and answers from memory": "RemoteRequestAsk",
+  "is only sent while a transfer stalls, and answers from memory": "RemoteRequestAsk VaultRequestAsk",
   "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(" "));
 
