@@ -69,9 +69,13 @@ function respondLarge(status: number, body: string | Uint8Array<ArrayBuffer>, ty
 }
 
 /** A successful answer whose bytes were made only for it. See {@link LargeBody.freeAfterUse}. */
-export function respondAndFree(bytes: Uint8Array<ArrayBuffer>, type: string): Response {
+export function respondAndFree(
+  bytes: Uint8Array<ArrayBuffer>,
+  type: string,
+  free?: (bytes: Uint8Array<ArrayBuffer>) => void,
+): Response {
   const response = respond(200, bytes, type);
-  largeBodyOf(response)?.freeAfterUse();
+  largeBodyOf(response)?.freeAfterUse(free);
   return response;
 }
 

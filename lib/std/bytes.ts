@@ -37,13 +37,15 @@ export class ByteBuffer {
     return this.#buffer.subarray(this.#start, this.#end);
   }
 
-  /** Makes room for so many more bytes, if it is known that they will come. */
-  reserve(bytes: number): void {
-    if (this.#end + bytes > this.#buffer.length) this.#makeRoom(bytes);
+  /** Starts anew in the caller's buffer, for as long as that has room. */
+  use(buffer: Uint8Array<ArrayBuffer>): void {
+    this.#buffer = buffer;
+    this.#start = 0;
+    this.#end = 0;
   }
 
   append(piece: Uint8Array): void {
-    this.reserve(piece.length);
+    if (this.#end + piece.length > this.#buffer.length) this.#makeRoom(piece.length);
     this.#buffer.set(piece, this.#end);
     this.#end += piece.length;
   }

@@ -97,7 +97,7 @@ async function copyRanges(
     if (frame.data ? clearsFirst : mode !== "fill") await image.write(frame, undefined);
     if (frame.data) await image.write(frame, frame.data);
   }
-  body.buffer.transfer(0); // frees it without waiting for the collector
+  reader.recycle(body);
 }
 
 async function digestsOf(image: OpenImage, ranges: readonly Range[]): Promise<string> {
