@@ -218,7 +218,7 @@ Deno.test("a guest that does not shut down: what was asked for is told, and how 
   await terminal.shows(/\[w\]ait on\?\s*$/);
   await terminal.line("c");
   await terminal.shows(
-    /^web2: .*cancelled; the guest may still shut down; .*starts it again$[^]*^2 cancelled\.$/m,
+    /^web2: .*cancelled; the guest may still shut down$[^]*^2 cancelled\.$/m,
   );
   assert.equal(await exitCode(terminal), 130);
 });

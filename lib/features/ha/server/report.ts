@@ -9,6 +9,7 @@ import {
   type OwnerPolicy,
 } from "../../../model/cluster/ha.ts";
 import { HA_HOST_STATES, HA_VM_STATES, type Verdict } from "../model/status.ts";
+import { OFF } from "../../../model/cluster/desired_state.ts";
 import { deadAfterS } from "../../../model/lease.ts";
 import type { State } from "../model/decide/types.ts";
 import type { ObservedState } from "./observe/observer.ts";
@@ -30,6 +31,9 @@ import {
 const ALARMING: readonly string[] = ["blocked", "unprotected"];
 /** The states that are no news in the log. */
 const CALM: readonly string[] = ["active", "running", "stopped", "maintenance"];
+
+/** A guest that is off for less than this is probably being restarted. */
+const RESTART_MS = 30_000;
 
 /** Tells people what high availability sees: in its status, in events, the log, /readyz and /metrics. */
 export class Report {
@@ -86,6 +90,14 @@ export class Report {
     this.#reportFaults();
   }
 
+  /** The record says "running" while a job has the guest off, or OwedGuests cannot start it. */
+  #unlessOff<Shown extends Verdict<string>>(uuid: string, verdict: Shown | undefined): Shown | undefined {
+    const vm = this.#o.inventory.vm(uuid);
+    const isOff = vm && OFF.includes(vm.runstate) && this.#o.clock() - vm.ts > RESTART_MS;
+    if (verdict?.state !== "running" || !isOff) return verdict;
+    return { ...verdict, state: "waiting", why: `its guest is off on host ${hostName(this.#o, vm.host)}` };
+  }
+
   *#vms(
     { found, unreadable }: ObservedState,
     state: State,
@@ -105,7 +117,7 @@ export class Report {
           ...withFields("next", next),
         };
       };
-      const told = state.vms.get(uuid);
+      const told = this.#unlessOff(uuid, state.vms.get(uuid));
       if (flaw !== undefined) {
         const shown = unprotected(
           flaw,

@@ -41,15 +41,18 @@ Deno.test("a protected VM stays wanted during a workflow, and HA leaves it alone
   });
 });
 
-Deno.test("a protected VM stays wanted while it is owed a start", async () => {
+Deno.test("a protected VM stays wanted while it is owed a start, and is not shown as running", async () => {
   await using ha = await HaHost.start();
   const vm = await ha.protectedVm();
   const { hypervisor } = ha.host.host;
   using _refusing = replaced(hypervisor, "start", () => Promise.reject(new VirtxError("refused", "no")));
   const restart = { verb: "restart", stop: { force: 0 }, start: { cloud_init: [] } } as const;
   await assert.rejects(ha.host.vms.workflows.run(vm, restart, new OperationHandle()), /keeps trying/);
+  const { inventory } = ha.host.host;
+  const entryOf = inventory.vm.bind(inventory);
+  using _longAgo = replaced(inventory, "vm", (uuid) => ({ ...Object(entryOf(uuid)), ts: 1 }));
   await ha.steps(8);
-  assert.equal((await ha.record(vm))?.desired, "running");
+  assert.deepEqual([(await ha.record(vm))?.desired, ha.shown(vm)?.state], ["running", "waiting"]);
   await ha.host.vms.shutdown(vm, { force: 0 });
   assert.equal((await ha.record(vm))?.desired, "stopped");
 });
