@@ -59,6 +59,7 @@ const LINES = [
   `POST /kept-disks/pairing {"name":"db","custom":[],"labels":["data"],"replaces":"$lost"}`,
   "POST /cluster/migrations/$lost",
   `DELETE /cluster/migrations/${numberedUuid(1)}`,
+  `POST /cluster/migrations/$host/start {"job":"a drain"} => no_such_vm`,
   `POST /cluster/migration-check ${JSON.stringify(ARRIVAL)}`,
   `POST /cluster/survey {"vms":true,"nets":[],"disks":["/vms/ds/late.raw"]}`,
   `POST /cluster/states [{"uuid":"$host"}]`,
