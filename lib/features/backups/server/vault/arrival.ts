@@ -85,6 +85,8 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
 
   const arrived = clock();
   const taken = Math.min(description.taken, arrived);
+  // A user may fetch an earlier backup. Those that came before it were not compared with it.
+  const successor = holding.sound[earlier.length];
   const copied = { name: place.name, vmdef, arrived, earlier, draft, images };
   const { anomaly, tracks, pinned } = await guard(site, arrival, copied);
   const { manifest } = await store.finish(draft, {
@@ -98,7 +100,7 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
       sourceName: source.name,
       ...backup,
       arrived,
-      counted: arrived,
+      counted: Math.min(arrived, successor?.counted ?? arrived),
       anomaly,
       tracks,
       doubt: description.doubt,
@@ -120,6 +122,7 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
   }
   await fault?.("vault.finished");
   for (const { stored } of pinned) await store.writeState(stored, PINNED, new Uint8Array());
+  if (successor) await store.writeState(draft, PINNED, new Uint8Array());
   await publishDraft(store, draft, place);
   log.info("backup pulled", { source: source.name, vm, name: place.name, anomaly: anomaly?.kind });
   await fault?.("vault.arrived");

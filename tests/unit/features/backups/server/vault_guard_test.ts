@@ -92,6 +92,14 @@ Deno.test("backups that arrive after an outage keep their days, and --latest fin
   assert.deepEqual(await site.pull().then(({ pulled, pruned }) => [pulled, pruned]), [3, 0]);
 });
 
+Deno.test("a backup that --latest has fetched for a skipped disk is not displaced by the later one", async () => {
+  await using site = await vaultSite();
+  await site.backUp({ written: [0], data: DATA });
+  await site.backUp({ data: { ...DATA, isLeftOut: true, isSkipped: true } });
+  assert.equal((await site.pull({ latest: true })).pulled, 2);
+  assert.deepEqual([(await site.pull()).pruned, await site.problems()], [0, ""]);
+});
+
 Deno.test("a vault pulls the VMs that it has chosen, and misses one whose backups stop", async () => {
   await using site = await vaultSite({ selector: { custom: { name: "env", value: "prod" } } });
   const other = crypto.randomUUID();
