@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Lets a guest whose memory comes from another cluster resume with this cluster's own definition. */
 import { formatSize } from "../../model/sizes.ts";
+import { hidesTrim, withoutTrim } from "../devices/ata_trim.ts";
 import { type CpuModel, cpuModelXml } from "../host/cpu_model.ts";
 import { newDevice, partMiB } from "../live/memory.ts";
 import { memoryMiB } from "../memory_size.ts";
@@ -26,6 +27,8 @@ export interface RuntimeFacts {
   /** The flash image of its UEFI firmware. libvirt before 9.2 chooses it at a start, but not at a restore. */
   readonly firmware?: Firmware | undefined;
   readonly hasSeed: boolean;
+  /** Whether it has SATA or IDE disks, and none offers TRIM. Missing up to 0.6. */
+  readonly hidesTrim?: boolean | undefined;
   /** The guest-physical address of each memory device, or empty where libvirt does not report it. */
   readonly memoryBases: readonly string[];
   /** Its virtio-mem devices. A definition only has the sum of what was plugged in after the start. */
@@ -61,6 +64,7 @@ export function runtimeFactsOf(xml: string, cpu: CpuModel | undefined): RuntimeF
     cpu,
     firmware: firmwareOf(domain),
     hasSeed: children(devices, "disk").some(isSeed),
+    ...hidesTrim(domain) && { hidesTrim: true },
     memoryBases: children(devices, "memory").map((memory) =>
       attribute(child(memory, "address"), "base") ??
         attribute(descend(memory, "target", "address"), "base") ?? ""
@@ -101,7 +105,7 @@ export function withRuntimeFacts(definition: string, facts: RuntimeFacts): strin
     if (attribute(memory.child("address"), "type") === "dimm") memory.child("address")?.set("base", base);
     else target?.put(target.child("address"), element("address", { base }));
   }
-  return document.print();
+  return facts.hidesTrim ? withoutTrim(document.print()) : document.print();
 }
 
 /** How the hardware of two domains differs for a guest, apart from its {@link RuntimeFacts}. */

@@ -17,14 +17,17 @@ const GRANULARITY = "discard_granularity";
 /** The `<disk>` elements whose guest is offered TRIM on SATA or IDE. */
 export function disksOfferingTrim(domain: XmlElement): readonly XmlElement[] {
   const overrides = children(child(domain, OVERRIDE), DEVICE);
-  return children(child(domain, "devices"), "disk").filter((disk) => {
-    const isAta = ["sata", "ide"].includes(attribute(child(disk, "target"), "bus") ?? "");
-    if (!isAta || (attribute(disk, "device") ?? "disk") !== "disk") return false;
+  return ataDisks(domain).filter((disk) => {
     const property = overrides.filter((device) => attribute(device, "alias") === aliasOf(disk))
       .flatMap((device) => children(child(device, FRONTEND), PROPERTY))
       .findLast((property) => attribute(property, "name") === GRANULARITY);
     return (attribute(property, "value") ?? attribute(child(disk, "blockio"), GRANULARITY)) !== "0";
   });
+}
+
+/** Whether a domain has SATA or IDE disks, and none of them offers TRIM. */
+export function hidesTrim(domain: XmlElement): boolean {
+  return ataDisks(domain).length > 0 && disksOfferingTrim(domain).length === 0;
 }
 
 /** Whether a `<disk>` passes its guest's discards on to the storage. */
@@ -49,6 +52,13 @@ export function onlyHidesTrim(of: XmlElement): boolean {
     of.children.every((device) =>
       structureOf(device) === structureOf(overrideFor(attribute(device, "alias")))
     );
+}
+
+function ataDisks(domain: XmlElement): readonly XmlElement[] {
+  return children(child(domain, "devices"), "disk").filter((disk) =>
+    ["sata", "ide"].includes(attribute(child(disk, "target"), "bus") ?? "") &&
+    (attribute(disk, "device") ?? "disk") === "disk"
+  );
 }
 
 function overrideFor(alias: string | undefined): XmlElement {

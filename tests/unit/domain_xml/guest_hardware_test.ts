@@ -5,6 +5,7 @@ import {
   runtimeFactsOf,
   withRuntimeFacts,
 } from "../../../lib/domain_xml/copies/guest_hardware.ts";
+import { withoutTrim } from "../../../lib/domain_xml/devices/ata_trim.ts";
 import { requireRawSaves, saveHeader, streamOffset } from "../../../lib/libvirt/save_image.ts";
 
 const DOMAIN = `<domain type='kvm'>
@@ -98,4 +99,11 @@ Deno.test("a save image that is partial, cut off or compressed is refused", () =
   assert.throws(() => streamOffset(header.with(28, 1)), /save_image_format/);
   assert.throws(() => requireRawSaves('save_image_format = "zstd"\n'), /save_image_format/);
   requireRawSaves('#save_image_format = "zstd"\nsave_image_format = "raw"\n');
+});
+
+Deno.test("a guest that was offered no TRIM on SATA resumes without it, and no other guest does", () => {
+  const sata = DOMAIN.replace("bus='virtio'", "bus='sata'");
+  const resumed = (live: string) => withRuntimeFacts(sata, runtimeFactsOf(live, undefined));
+  assert.match(resumed(withoutTrim(sata)), /discard_granularity/);
+  assert.doesNotMatch(resumed(sata), /discard_granularity/);
 });

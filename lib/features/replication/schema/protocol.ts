@@ -143,6 +143,7 @@ const SuspendedGuest = z.object({
   firmware: z.object({ loader: z.string().max(4_096), isSecure: z.boolean(), hasSmm: z.boolean() })
     .optional(),
   hasSeed: z.boolean(),
+  hidesTrim: z.boolean().optional(),
   memoryBases: z.array(z.string().regex(/^(0x[0-9a-f]{1,16})?$/)).max(256),
   pluggedMemory: z.array(z.object({
     mib: z.int().min(1),
