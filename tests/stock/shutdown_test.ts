@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { DEB_NAME } from "../../scripts/distribution/deb.ts";
-import { print } from "../../scripts/progress.ts";
 import { awaitedLater } from "../../lib/std/background.ts";
 import { installButtonGuest } from "../lab/support/button_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
@@ -24,23 +23,23 @@ async function untilUp(host: StockHost): Promise<void> {
   await host.shows(`for vm in $(virsh list --uuid); do ${button}; done | grep -c 0x0100`, /^2$/m);
 }
 
-/** Reboots, and checks in the journal what has happened before. */
-async function assertOrderlyReboot(host: StockHost, alsoNeeded: readonly string[]): Promise<void> {
-  await host.reboot();
-  const journal = await host.must("journalctl --boot -1 --output short-monotonic --no-hostname");
+/** Checks in the journal what has happened before the last boot. */
+async function assertOrderlyShutdown(host: StockHost, alsoNeeded: readonly string[]): Promise<void> {
+  const journal = await host.must(
+    "journalctl --boot -1 --identifier systemd --identifier virtxd --no-hostname",
+  );
   const shutdown = journal.slice(journal.lastIndexOf("Stopping virtxd-guests.service"));
-  print(`${shutdown}\n`);
   assert.doesNotMatch(journal, /ordering cycle/);
   const events = shutdown.matchAll(/(guest has ended|powering a guest off).* name=(\w+)/g);
   assert.deepEqual(Array.from(events, ([, what, name]) => `${name}: ${what}`), [
     "web: guest has ended",
     "db: guest has ended",
     "stubborn: powering a guest off",
-  ]);
+  ], shutdown);
   const [during = "", after = ""] = shutdown.split("Stopped virtxd-guests.service");
   for (const unit of [...NEEDED, ...alsoNeeded]) {
     const stop = RegExp(`Stopp(ing|ed target) ${unit}`);
-    assert.ok(stop.test(after) && !stop.test(during), `${unit} is stopped after the guests`);
+    assert.ok(stop.test(after) && !stop.test(during), `${unit} must stop after the guests:\n${shutdown}`);
   }
   assert.doesNotMatch(shutdown, /Stopping machine-qemu/);
   assert.match(during, /high availability.*released/);
@@ -69,7 +68,8 @@ Deno.test("a host with systemd and leases shuts its guests down first", async (t
       const hardware = `--memory 64MiB --cpu-model qemu64 --disk ${disk}`;
       await host.virtx(`vm create ${name} ${hardware} --start-order ${order} ${flags}`.trim());
     }
-    await host.virtx("ha enable web --accept-no-watchdog");
+    await host.shows("sanlock client gets", /^s \S+ *$/m); // "ADD" follows while it joins
+    await host.shows("virtx ha enable web --class home --accept-no-watchdog && echo enabled", /^enabled$/m);
     for (const name of Object.keys(VMS)) await host.virtx(`vm start ${name}`);
     await untilUp(host);
   });
@@ -87,19 +87,25 @@ Deno.test("a host with systemd and leases shuts its guests down first", async (t
     },
   );
 
-  await step("libvirt-guests gets no guest to save, and autostart and HA bring them back", async () => {
+  await step("the host reboots with libvirt-guests", async () => {
     await host.must("systemctl is-active libvirt-guests && systemctl disable libvirt-guests");
-    await assertOrderlyReboot(host, ["libvirt-guests.service"]);
-    await untilUp(host);
+    await host.reboot();
   });
+  await t.step(
+    "its guests have ended first and in order, and none was saved",
+    () => assertOrderlyShutdown(host, ["libvirt-guests.service"]),
+  );
+  await step("autostart and HA bring them back", () => untilUp(host));
 
-  await step("the same happens without libvirt-guests", async () => {
+  await step("the host reboots without libvirt-guests", async () => {
     await host.must("! systemctl is-active libvirt-guests");
     await host.shows("systemctl is-active virtxd-guests", /^active$/m);
-    await assertOrderlyReboot(host, []);
+    await host.reboot();
   });
+  await t.step("its guests have again ended first and in order", () => assertOrderlyShutdown(host, []));
 
   await step("a removal of the package takes the unit back", async () => {
+    await host.shows("systemctl is-active virtxd-guests", /^active$/m);
     await host.must("dpkg --remove virtxd");
     assert.equal(await host.must("find /etc/systemd /usr/lib/systemd -name '*virtxd-guests*'"), "");
     await host.must("! systemctl is-active virtxd-guests");
