@@ -12,7 +12,8 @@ const EffectSchema = z.object({
   kind: text(
     "backup-job, snapshot-job, firewall-group, port-forward, replication, stack, ha, placement-rule, " +
       "host-tag or team; network for keeps; backup or snapshot for shares; for widens: role, vms, view, hosts, " +
-      "more-hosts, network, firewall-group, file-restore, web-ui, vms-quota, vcpus-quota, memory-quota or disk-quota",
+      "more-hosts, network, firewall-group, file-restore, web-ui, granting, sso-login, " +
+      "vms-quota, vcpus-quota, memory-quota or disk-quota",
   ),
   name: text(
     "The name of the object. Empty if it has none, or if a private scope may not know it. For widens: the " +

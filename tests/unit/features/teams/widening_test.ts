@@ -84,6 +84,14 @@ Deno.test("a change that widens rights says so", async (t) => {
     );
   });
 
+  await step("an operator's account without a team is named, whether it is new or has left one", async () => {
+    const users = "- {kind: user, name: ada, role: operator}\n- {kind: user, name: max, role: operator}";
+    const { stderr } = await apply(users, "--dry-run");
+    for (const name of ["ada", "max"]) {
+      assert.ok(stderr.includes(`effect: user "${name}" may change VMs of any name and tag`), stderr);
+    }
+  });
+
   await step("a dry run invents no widening for objects that the same run creates", async () => {
     const { code, stderr } = await apply(`
       - {kind: firewall, name: web}
