@@ -11,6 +11,8 @@ const POOL_MS = 180_000;
 const SCAN_MS = 900_000;
 /** A host gives up on an iSCSI portal after two minutes. */
 const SESSION_MS = 240_000;
+/** libguestfs may have to build its appliance. */
+const APPLIANCE_MS = 1_000_000;
 /** Longer than a slow fence device takes, and than the server watches a host. */
 const FENCE_MS = 300_000;
 
@@ -21,7 +23,8 @@ export const TIMEOUTS_MS: { readonly [R in Route]?: number } = {
   "POST /vms/{uuid}/guest/sshkeys": AGENT_MS,
   "POST /vms/{uuid}/guest/time": AGENT_MS,
   "POST /vms/{uuid}/guest/trim": AGENT_MS,
-  "GET /vms/{uuid}/backups/files": 1_000_000, // libguestfs may have to build its appliance
+  "GET /vms/{uuid}/backups/files": APPLIANCE_MS,
+  "GET /vms/{uuid}/snapshots/files": APPLIANCE_MS,
   "POST /storage": POOL_MS,
   "DELETE /storage/{uuid}": POOL_MS,
   "POST /storage/{uuid}/check": POOL_MS,

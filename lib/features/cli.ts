@@ -9,6 +9,7 @@ import { NETWORKS_CLI } from "./networks/cli.ts";
 import { NOTIFICATIONS_CLI } from "./notifications/cli.ts";
 import { openTofuCli } from "./opentofu/cli.ts";
 import { REPLICATION_CLI } from "./replication/cli.ts";
+import { SNAPSHOT_FILES_CLI } from "./snapshot_files/cli.ts";
 import { SNAPSHOT_JOBS_CLI } from "./snapshot_jobs/cli.ts";
 import { TEAMS_CLI } from "./teams/cli.ts";
 import { TUNNELS_CLI } from "./tunnels/cli.ts";
@@ -29,6 +30,7 @@ export const CLI_FEATURES: readonly CliFeature[] = [
   HA_CLI,
   BACKUPS_CLI,
   SNAPSHOT_JOBS_CLI,
+  SNAPSHOT_FILES_CLI,
   NETWORKS_CLI,
   NOTIFICATIONS_CLI,
   TUNNELS_CLI,

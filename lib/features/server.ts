@@ -19,6 +19,7 @@ import { supportBundleFeature } from "./support_bundle/server.ts";
 import { isolationFeature } from "./isolation/server.ts";
 import { bottlenecksFeature } from "./bottlenecks/server.ts";
 import { snapshotListFeature } from "./snapshot_list/server.ts";
+import { snapshotFilesFeature } from "./snapshot_files/server.ts";
 import { searchFeature } from "./search/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
@@ -40,6 +41,7 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   isolationFeature,
   bottlenecksFeature,
   snapshotListFeature,
+  snapshotFilesFeature,
   searchFeature,
   teamsFeature,
   accountsFeature,

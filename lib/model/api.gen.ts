@@ -41,7 +41,7 @@ export interface BackupJobSelectorCustom { readonly name: string; readonly value
 export interface BackupJobVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "running" | "completed" | "unchanged" | "skipped" | "failed" | "unknown"; readonly backup: string; readonly reason: string; readonly reason_fields?: MessageFields | undefined }
 export interface BackupLabels { readonly protected?: boolean | undefined; readonly description?: string | undefined }
 export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined; readonly next?: string | undefined }
-export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly compress?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
+export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly incremental?: boolean | undefined; readonly compress?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
 export interface BackupPulled { readonly source: string; readonly arrived: number }
 export interface BackupRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly isolated?: boolean | undefined; readonly original_off?: boolean | undefined; readonly plan?: string | undefined; readonly name?: string | undefined; readonly host?: string | undefined; readonly nets?: readonly Net[] | undefined; readonly custom?: readonly CustomField[] | undefined; readonly start?: boolean | undefined }
 export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly lockdays?: number | undefined; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly lockeduntil?: number | undefined; readonly problem: string; readonly problem_fields?: MessageFields | undefined }
@@ -530,7 +530,7 @@ export interface TrashList { readonly hours: number; readonly items: readonly Tr
 export interface TrashRestoreOptions { readonly host?: string | undefined; readonly name?: string | undefined; readonly remove_nets?: readonly string[] | undefined }
 export interface TrashUndo { readonly vm: string; readonly disks: readonly TrashUndoDisk[]; readonly state: readonly ("variables" | "tpm")[]; readonly entry: string; readonly warnings: readonly string[]; readonly warnings_fields?: readonly MessageFields[] | undefined }
 export interface TrashUndoDisk { readonly id: string; readonly present: string; readonly earlier: string }
-export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign" }
+export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign"; readonly unseen?: boolean | undefined }
 export interface TrashedOrphan { readonly path: string; readonly id: string; readonly files: readonly string[]; readonly size: number; readonly entry?: string | undefined; readonly until?: number | undefined }
 export interface TrashedOrphans { readonly items: readonly TrashedOrphan[] }
 export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly pruned?: boolean | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
@@ -581,7 +581,7 @@ export interface Vm { readonly uuid: string; readonly def: Vmdef; readonly machi
 export interface VmBootOptions { readonly cloud_init?: readonly VmBootOptionsCloudInitItem[] | undefined; readonly once?: "cdrom" | "network" | undefined; readonly snapshot?: string | undefined; readonly ignore_memory?: boolean | undefined }
 export interface VmBootOptionsCloudInitItem { readonly name: "ci-userdata" | "ci-metadata" | "ci-networkconfig"; readonly value: string }
 export interface VmBottlenecks { readonly summary: string; readonly seconds: number; readonly items: readonly Bottleneck[]; readonly cpuwait?: number | undefined; readonly hostcpu?: number | undefined; readonly limits?: GuestLimits | undefined; readonly neighbours: readonly BusyNeighbour[]; readonly samples: CpuWaitSamples }
-export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly uuid?: string | undefined; readonly renumber?: readonly string[] | undefined; readonly start?: boolean | undefined }
+export interface VmCreateOptions { readonly vmdef: Vmdef; readonly host?: string | undefined; readonly clone_of?: string | undefined; readonly snapshot?: string | undefined; readonly uuid?: string | undefined; readonly renumber?: readonly string[] | undefined; readonly start?: boolean | undefined }
 export interface VmDeleteOptions { readonly deletestorage?: boolean | undefined; readonly now?: boolean | undefined; readonly pruned?: boolean | undefined; readonly wipe?: "discard" | "zero" | undefined; readonly wiperate?: number | undefined; readonly stop?: StopOptions | undefined }
 export interface VmFacts { readonly uuid: string; readonly disksize: number; readonly started?: number | undefined; readonly upsince?: number | undefined; readonly fullest?: GuestFileSystem | undefined }
 export interface VmFirewall { readonly nics: readonly VmFirewallNic[]; readonly log: readonly VmFirewallLogItem[] }
@@ -600,7 +600,7 @@ export interface VmListItem { readonly uuid: string; readonly fields: VmListFiel
 export interface VmMetrics { readonly upsince?: number | undefined; readonly guestmemory?: number | undefined; readonly readiops?: number | undefined; readonly writeiops?: number | undefined; readonly readlatency?: number | undefined; readonly writelatency?: number | undefined; readonly disks: readonly DiskMetrics[]; readonly filesystems?: readonly GuestFileSystem[] | undefined }
 export interface VmMigrateOptions { readonly host?: string | undefined; readonly migration_type?: MigrationType | undefined; readonly deadline?: number | undefined; readonly convergence?: readonly ("downtime" | "throttle" | "postcopy" | "giveup")[] | undefined; readonly bandwidth?: number | undefined; readonly connections?: number | undefined; readonly copy_disks?: boolean | undefined; readonly ignore_memory?: boolean | undefined; readonly start?: VmBootOptions | undefined }
 export interface VmRegisterOptions { readonly host?: string | undefined }
-export interface VmRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly isolated?: boolean | undefined; readonly original_off?: boolean | undefined; readonly plan?: string | undefined; readonly restart?: boolean | undefined; readonly pairs?: readonly DiskPair[] | undefined }
+export interface VmRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly isolated?: boolean | undefined; readonly original_off?: boolean | undefined; readonly plan?: string | undefined; readonly nets?: readonly Net[] | undefined; readonly restart?: boolean | undefined; readonly pairs?: readonly DiskPair[] | undefined }
 export interface VmRunstate { readonly runstate: Runstate; readonly host: string; readonly reason?: "io_error" | "host_away" | "not_defined" | undefined; readonly why?: string | undefined; readonly since?: number | undefined; readonly next?: "resume" | "leave" | "kill" | undefined; readonly lastrunstate: Runstate; readonly cstate: HostState; readonly seen: number }
 export interface VmShutdownOptions { readonly force?: 0 | 1 | 2 | undefined; readonly force_after?: number | undefined }
 export interface VmUpdateOptions { readonly vmdef: Vmdef; readonly deletestorage?: boolean | undefined; readonly dropsnapshots?: boolean | undefined; readonly forceeject?: boolean | undefined; readonly dropsecureboot?: boolean | undefined; readonly apply?: "now" | "next" | "now-or-refuse" | undefined; readonly restart?: StopOptions | undefined }
@@ -746,6 +746,7 @@ export interface Routes {
   "POST /vms/{uuid}/snapshots": { uuid: string; body: SnapshotOptions; answer: unknown };
   "DELETE /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; answer: unknown };
   "PUT /vms/{uuid}/snapshots": { uuid: string; query: { name: string }; body: SnapshotLabels; answer: unknown };
+  "GET /vms/{uuid}/snapshots/definition": { uuid: string; query: { name: string }; answer: Vmdef };
   "POST /vms/{uuid}/snapshots/revert": { uuid: string; body: SnapshotName; answer: unknown };
   "POST /vms/{uuid}/snapshots/revert?dry_run=true": { uuid: string; body: SnapshotName; answer: WorkflowPlan };
   "POST /vms/{uuid}/snapshots/forget": { uuid: string; answer: unknown };
@@ -836,6 +837,7 @@ export interface Routes {
   "GET /objects/backup-targets/{name}": { name: string; answer: ClusterObject };
   "GET /objects/vaults": { answer: VaultObjectListAnswer };
   "GET /objects/vaults/{name}": { name: string; answer: ClusterObject };
+  "DELETE /vms/{uuid}/backups/tracking": { uuid: string; query?: { unneeded?: boolean }; answer: unknown };
   "GET /backups": { query?: { partial?: boolean; limit?: number | string; cursor?: string; deleted?: boolean; vmname?: string; former?: boolean; cached?: boolean }; answer: BackupList };
   "GET /vms/{uuid}/backups": { uuid: string; query?: { partial?: boolean; limit?: number | string; cursor?: string; name?: string }; answer: BackupList };
   "POST /vms/{uuid}/backups": { uuid: string; body?: BackupOptions; answer: unknown };
@@ -994,6 +996,8 @@ export interface Routes {
   "GET /vms/{uuid}/bottlenecks": { uuid: string; answer: VmBottlenecks };
   "GET /snapshots": { query?: { name?: string; sizes?: boolean }; answer: ClusterSnapshotList };
   "GET /hosts/{uuid}/snapshots": { uuid: string; query?: { name?: string; sizes?: boolean }; answer: ClusterSnapshotList };
+  "GET /vms/{uuid}/snapshots/files": { uuid: string; query: { name: string; path: string; filesystem?: string }; answer: BackupFiles };
+  "GET /vms/{uuid}/snapshots/file": { uuid: string; query: { name: string; path: string; filesystem?: string }; answer: unknown };
   "GET /search": { query: { q: string; limit?: number | string }; answer: SearchResults };
   "GET /hosts/{uuid}/search": { uuid: string; query: { q: string }; answer: HostSearchResults };
   "GET /teams": { answer: TeamList };

@@ -295,6 +295,8 @@ export interface VmCreateOptions {
   readonly host: string;
   /** UUID of a VM that is off. The new one gets its hardware, and disks may have its disks as `source`. */
   readonly clone_of?: string | undefined;
+  /** With `clone_of`: the name of its snapshot that is cloned, instead of its present state. */
+  readonly snapshot?: string | undefined;
   /** The path of an OVA. Disks may have its files as `source`. Only the request for an import has it. */
   readonly ova?: string | undefined;
   /** The UUID that an imported or restored VM keeps. */

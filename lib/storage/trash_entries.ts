@@ -2,7 +2,7 @@
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorDetail, VirtxError } from "../model/error.ts";
-import { mention, msg } from "../model/message.ts";
+import { mention, type Message, msg } from "../model/message.ts";
 import { AtomicDirectory } from "../posix/atomic_directory.ts";
 import { errnoCode, systemReason } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
@@ -35,10 +35,10 @@ const READS = 8;
 const BLOCK_BYTES = 512;
 
 /**
- * The state of a file in the trash: the deleted one, none, or a different one that virtxd did not mean to
- * delete.
+ * The state of a file in the trash: the deleted one, none, a different one that virtxd did not mean to
+ * delete, or unknown, because this host lacks its pool.
  */
-export type TrashedState = "kept" | "missing" | "foreign";
+export type TrashedState = "kept" | "missing" | "foreign" | "unseen";
 
 /** An entry of the trash, as far as it is known. */
 export interface TrashEntry {
@@ -57,6 +57,8 @@ export interface TrashEntry {
   readonly stateFiles?: ReadonlyMap<string, string>;
   /** The space that its files take on the storage. */
   readonly bytes: number;
+  /** The same for its unseen files, as recorded. */
+  readonly unseenBytes?: number;
 }
 
 /** Whose files an entry has. That never changes. */
@@ -193,23 +195,34 @@ export class TrashEntries {
    * @throws VirtxError conflict; storage: another one is mounted in the place of one
    */
   async requirePools(id: string, info: TrashInfo, there: readonly TrashedFile[]): Promise<void> {
-    for (const { n, path, pool } of info.files) {
-      if (pool === "" || there.some((file) => file.n === n)) continue;
-      const [own, root] = await Promise.all([pool, ""].map((at) => this.#images.mountAt(at)));
-      if (own === undefined || own === root) {
-        throw new VirtxError("conflict", msg`no file system is mounted at "${pathOf(pool)}" on this host`);
-      }
-      await this.#pools.requireRight(path);
-      if (info.host !== this.#host && this.#pools.isLocal(path)) {
-        const isHere = (await this.#tree.missing(`${pool}/${entryName(id)}`)).length === 0;
-        if (!isHere) {
-          throw new VirtxError(
-            "conflict",
-            msg`"${mention.path(path)}" is in a local pool of host ${info.host}; ask that host`,
-          );
-        }
-      }
+    for (const file of info.files) {
+      if (file.pool === "" || there.some(({ n }) => n === file.n)) continue;
+      const why = await this.#whyUnseen(id, info, file);
+      if (why) throw new VirtxError("conflict", why);
+      await this.#pools.requireRight(file.path);
     }
+  }
+
+  /** Why this host cannot tell whether a file that it has not found is in the trash. */
+  async #whyUnseen(
+    id: string,
+    { host }: TrashInfo,
+    { path, pool }: TrashedFile,
+  ): Promise<Message | undefined> {
+    if (pool === "") return undefined;
+    const [own, root] = await Promise.all([pool, ""].map((at) => this.#images.mountAt(at)));
+    if (own === undefined || own === root) {
+      return msg`no file system is mounted at "${pathOf(pool)}" on this host`;
+    }
+    if (host === this.#host || !this.#pools.isLocal(path)) return undefined;
+    if ((await this.#tree.missing(`${pool}/${entryName(id)}`)).length === 0) return undefined;
+    return msg`"${mention.path(path)}" is in a local pool of host ${host}; ask that host`;
+  }
+
+  /** The space that a file takes before it moves to the trash. */
+  async usedBytes(path: string): Promise<number | undefined> {
+    const facts = await this.#files.lstat(this.#tree.at(imageAt(path).name));
+    return facts && facts.blocks * BLOCK_BYTES;
   }
 
   /**
@@ -313,11 +326,16 @@ export class TrashEntries {
       }
       this.#owners.set(id, { vm: info.vm, name: info.name });
       const located = await this.there(id, directory, info);
-      const files = info.files.map(({ n, path }) => {
-        const found = located.find((file) => file.n === n);
-        const state: TrashedState = found === undefined ? "missing" : found.isForeign ? "foreign" : "kept";
-        return { path, state };
-      });
+      const stateOf = async (file: TrashedFile): Promise<TrashedState> => {
+        const found = located.find(({ n }) => n === file.n);
+        if (found) return found.isForeign ? "foreign" : "kept";
+        return await this.#whyUnseen(id, info, file) ? "unseen" : "missing";
+      };
+      const files = await Array.fromAsync(
+        info.files,
+        async (file) => ({ path: file.path, state: await stateOf(file) }),
+      );
+      const unseen = info.files.filter((_, at) => files[at]?.state === "unseen");
       const images = located.filter(({ path, isForeign }) => path.endsWith(".qcow2") && !isForeign);
       const bytes = located.reduce((sum, { bytes }) => sum + bytes, 0);
       const states = located.filter(({ path, isForeign }) => statePartAt(path) && !isForeign);
@@ -330,6 +348,7 @@ export class TrashEntries {
         images: images.map(({ trashed }) => trashed),
         stateFiles: new Map(states.map(({ path, trashed }) => [path, trashed])),
         bytes,
+        unseenBytes: unseen.reduce((sum, { usedBytes, sizeBytes }) => sum + (usedBytes ?? sizeBytes), 0),
       };
     } catch (error) {
       if (!(error instanceof VirtxError) && errnoCode(error) === undefined) throw error;

@@ -20,6 +20,8 @@ const TrashedFile = z.object({
   path: z.string(),
   /** Its size. */
   sizeBytes: z.int().min(0),
+  /** The space that it takes, for the hosts that lack its pool. Versions up to 0.6 write none. */
+  usedBytes: z.int().min(0).optional(),
   /** Identifies the file. No other file is ever deleted in its place. */
   mark: FileMark,
   /** The mount point of its file system below /vms/ds, which contains its trash. Empty for /vms/ds itself. */

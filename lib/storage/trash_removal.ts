@@ -191,7 +191,8 @@ export class TrashRemoval {
         if (found === undefined) continue;
         if (isSameFile(found, mark)) {
           const pool = await this.#images.poolOf(imageAt(path).directory);
-          files.push({ n, path, sizeBytes: mark.bytes, mark, pool });
+          const usedBytes = pool === "" ? undefined : await this.#entries.usedBytes(path);
+          files.push({ n, path, sizeBytes: mark.bytes, usedBytes, mark, pool });
         } else this.#tellOfAnother(removal, path);
       } catch (error) {
         failures.push(`Cannot delete disk "${path}": ${systemReason(error)}`);

@@ -64,7 +64,7 @@ const Scope = z.strictObject({
         "The firewall groups that its NICs may name. Without it all, or none with `private` and `networks`",
     }),
   file_restore: z.boolean().optional().openapi({
-    description: "It may call BackupFileList and BackupFileGet for its backups",
+    description: "It may list and fetch single files in its backups and snapshots",
   }),
 }).refine(
   ({ name, custom, hosts }) => name !== undefined || custom !== undefined || hosts !== undefined,

@@ -16,7 +16,7 @@ async function peakMiB({ cluster, sh }: BackupLab, vm: string): Promise<number> 
   const steps = {
     start: `virtx vm start ${vm}`,
     backups: `virtx vm backup ${vm} --compress; virtx backup list ${vm} -o name > full
-      virtx vm backup ${vm} --compress`,
+      virtx vm backup ${vm} --compress --incremental`,
     fold: `virtx backup delete ${vm} $(< full) --fold --yes`,
     "live restore": `virtx backup restore ${vm} --live --name ${vm}-copy
       copy=$(virtx vm get ${vm}-copy -o 'template={uuid}')

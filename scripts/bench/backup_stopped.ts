@@ -19,7 +19,7 @@ async function stoppedRows({ sh }: BackupLab): Promise<readonly BenchRow[]> {
     const writes = scatteredBlocks(DATA_MIB, seededRandom(round))
       .map((block) => `write -q -P ${round} ${64 * block}k 64k`);
     await sh(`qemu-io -t writeback large.qcow2 <<< '${writes.join("\n")}'`);
-    increments.push(await timed("virtx vm backup large"));
+    increments.push(await timed("virtx vm backup large --incremental"));
     const newest = "$(ls -d /vms/ds/.virtxd/backups/*/*/ | tail -n 1)disk0.qcow2";
     assert.match(await sh(`qemu-img info ${newest}`), /backing file/);
     if (round === ROUNDS) await sh(`qemu-img compare large.qcow2 ${newest}`);

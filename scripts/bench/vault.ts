@@ -132,7 +132,7 @@ async function dailyRows(sites: TwoSites): Promise<readonly BenchRow[]> {
     await source.must(
       `dd if=/vms/ds/data.raw of=block bs=64K count=1 skip=${16 * (DATA_MIB + day)} status=none
       echo '${writes}' | qemu-io -t unsafe /vms/ds/large.qcow2 && virtx vm backup large ${
-        day === 20 ? "--full" : ""
+        day === 20 ? "--full" : "--incremental"
       }`,
     );
     if (day === 10) {

@@ -47,7 +47,7 @@ Deno.test("a VM on Ceph is cloned, snapshotted, migrated, backed up, reverted an
 
   await desk.write(2, vm, 3);
   await cli.must(
-    "virtx vm kill web --yes && virtx vm backup web && virtx backup restore web --name off --pool vms",
+    "virtx vm kill web --yes && virtx vm backup web --incremental && virtx backup restore web --name off --pool vms",
   );
   assert.deepEqual(await desk.increments(vm), [[false], [true], [true]]);
   await desk.has("off.disk0", 3);

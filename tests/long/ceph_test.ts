@@ -128,7 +128,7 @@ Deno.test("disks on Ceph", async (t) => {
     assert.deepEqual(await desk.increments(vm), [false, true, false].map((one) => [one, one, one]));
     for (const disk of [0, 1, 2]) await desk.has(`five.disk${disk}`, 5);
     await desk.has("mixed.disk1", 4);
-    await virtx("snapshot delete mixed four --yes", "vm kill mixed --yes", "vm backup mixed");
+    await virtx("snapshot delete mixed four --yes", "vm kill mixed --yes", "vm backup mixed --incremental");
     assert.deepEqual((await desk.increments(vm)).at(-1), [true, true, true]);
     assert.equal(
       JSON.parse(await ceph.run("rbd", "snap", "ls", "vms/mixed.disk0", "--format=json")).length,

@@ -87,6 +87,7 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "backup test", // this and the next one: backup_drill_test.ts
   "backup screenshot",
   "backup files", // backup_files_test.ts
+  "snapshot files", // backup_files_test.ts
   "network check", // this and the next six: features/networks/
   "network adopt",
   "network forward create",

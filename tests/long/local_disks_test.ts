@@ -62,7 +62,11 @@ Deno.test("a guest that writes takes its local disk along, encrypted", async () 
     createHash("md5").update("y\n".repeat(12 << 20)).digest("hex"),
   );
   assert.deepEqual([await one.must(FILES), await two.must(FILES)], ["", "data.qcow2\n"]);
-  assert.match(await one.must("virtx trash list"), /web1/);
+  const [seen, unseen] = await Promise.all(
+    [one, two].map(async (desk) => JSON.parse(await desk.must("virtx trash list -o json"))[0]),
+  );
+  assert.deepEqual(seen.files, [{ path: `${POOL}/web1/data.qcow2`, state: "kept" }]);
+  assert.deepEqual([unseen.files, unseen.size], [[{ ...seen.files[0], unseen: true }], seen.size]);
   assert.match((await two.sh("virtx trash empty --all --yes")).stderr, /is in a local pool of host/);
   await one.must("virtx trash empty --all --yes");
   assert.equal(await one.must(`find ${POOL} -type f -size +1M`), "");

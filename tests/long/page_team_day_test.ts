@@ -133,7 +133,11 @@ Deno.test("a private team's day in the web UI, from launch to restore", async (t
   const files = `/ui/vms/${(await vmOf("files")).uuid}/backups`;
   await ui.job("a restored copy of a VM on the hosts' LAN gets a granted network", files, async () => {
     await ui.does("Back up now");
-    await ui.does(/^Restore as new/, { "Name of the new VM": "files2", "Network": "blue" }, "team-restore");
+    await ui.does(
+      /^Restore as new/,
+      { "Name of the new VM": "files2", "Network for “br0”": "managed=blue" },
+      "team-restore",
+    );
     assert.match(await nicsOf("files2"), / vtx\.blue /);
   });
 

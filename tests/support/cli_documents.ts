@@ -87,6 +87,7 @@ backup verify web => 0.verified.length=2 0.unchecked.length=0 0.unrestorable.len
 backup update web $backup --description tested => 0.state=completed
 backup protect web --note clean => 0.vmname=web
 backup unprotect web => 0.vmname=web
+backup untrack web => 0.name=web 0.state=completed
 vault invite cellar --address 127.0.0.1:8080 => name=cellar command token
 vault list => 0.state=invited 0.role=vault 0.pulled=null
 vault get cellar => name=cellar
@@ -366,6 +367,7 @@ export const SCENE_CASES = {
   "backup test": { file: "long/features/backups/backup_drill_test.ts", checks: "0.backup 0.seconds" },
   "backup screenshot": { file: "long/features/backups/backup_drill_test.ts", checks: "0.file=web1.png" },
   "backup files": { file: "long/features/backups/backup_files_test.ts", checks: "0.name 0.type" },
+  "snapshot files": { file: "long/features/backups/backup_files_test.ts", checks: "0.name 0.type" },
   "vm port-forward": { file: "long/features/tunnels/tunnels_test.ts", checks: "0.local_port 0.port=22" },
   "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },

@@ -23,7 +23,7 @@ const OWN_FILES =
 
 /** All other such calls: how many a file has, and why they lose nothing that a user wants. */
 const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
-  "features/backups/cli/backup_files.ts": [1, "its own partial download"],
+  "cli/changes/guest_files.ts": [1, "its own partial download"],
   "features/backups/server/vault/drafts.ts": [2, "its own draft, which is renamed to a free name"],
   "features/adoption/server/disks.ts": [1, "one of two names of a file"],
   "features/adoption/server/mount_units.ts": [2, "its own units"],

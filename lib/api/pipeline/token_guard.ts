@@ -22,6 +22,7 @@ import {
 } from "../../model/vm.ts";
 import { isInScope, matchesPattern, type Scoped, type VmScope } from "../../model/access/vm_scope.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import { sourcesOf } from "../../vm/changes/copies.ts";
 import { planUndo } from "../../vm/changes/undo_plan.ts";
 import { isDiskInScope } from "../../vm/ownership/last_owners.ts";
 import { scopePushedInto } from "../../model/access/teams.ts";
@@ -254,7 +255,7 @@ export class TokenGuard {
       if (await isOwn(input, user)) return undefined;
       throw outOfScope(scope, this.#o);
     }
-    const { host, clone_of, ova, uuid: revived } = Object(body) as Partial<VmCreateOptions>;
+    const { host, clone_of, snapshot, ova, uuid: revived } = Object(body) as Partial<VmCreateOptions>;
     const named = data?.(input);
     if (named && "trash" in named) return await this.#checkTrash(user, scope, named, host || hostUuid);
     if (named) return void await this.#checkBackup(scope, uuid, named.backup);
@@ -278,7 +279,14 @@ export class TokenGuard {
     if (ova && revived) {
       throw new VirtxError("denied", msg`This is not allowed: a scoped token cannot choose a UUID`);
     }
-    const included = await this.#checkCopies(scope, def, had, ova);
+    // A snapshot may have disks that its VM has lost. The VM's host refuses any source that it lacks.
+    const ofSnapshot = clone_of && snapshot !== undefined ? sourcesOf(def) : [];
+    const included = await this.#checkCopies(
+      scope,
+      def,
+      [...had.map(({ path }) => path), ...ofSnapshot],
+      ova,
+    );
     await this.#checkImages(user, allDisks(def), had, included);
     const readable = [...had, ...included];
     const replaced = replaces && await definitionOf(this.#own(scope, inventory.vm(replaces)));
@@ -331,14 +339,14 @@ export class TokenGuard {
 
   /**
    * Checks what new disks are copies of.
-   * @param had the disks of the VM that is changed or cloned
+   * @param had the paths of the disks of the VM that is changed or cloned
    * @param ova the upload that is imported
    * @returns the CDs and shared disks that come with the backups and templates
    */
   async #checkCopies(
     scope: VmScope,
     def: Vmdef,
-    had: readonly Disk[],
+    had: readonly string[],
     ova?: string,
   ): Promise<readonly RecordedDisk[]> {
     const included: RecordedDisk[] = [];
@@ -346,7 +354,7 @@ export class TokenGuard {
       const isImported = ova !== undefined && inOva(source ?? "")?.ova === ova;
       // A repeated request names a source that its copy has replaced by now.
       if (
-        source !== undefined && !isImported && !had.some((disk) => disk.path === source || disk.path === path)
+        source !== undefined && !isImported && !had.includes(source) && !had.includes(path)
       ) {
         throw new VirtxError("denied", msg`This is not allowed: "${safe(source)}" is not a disk of this VM`);
       }

@@ -46,8 +46,8 @@ const OWN_VM = `
   VmConsole VmConsoleLog VmScreen VmScreenshot VmTunnel VmTunnelTarget
   VmSecureBootGet VmSecureBootEnroll VmTag VmUserDataGet
   VmDiskList VmSparsify SnapshotList SnapshotCreate SnapshotDelete SnapshotRevert SnapshotForget
-  SnapshotUpdate VmIsolationGet VmIsolate VmReconnect
-  VmBackup VmRestore VmFirewallGet HaVmGet HaEnable HaDisable`;
+  SnapshotUpdate SnapshotDefinition VmIsolationGet VmIsolate VmReconnect
+  VmBackup BackupUntrack VmRestore VmFirewallGet HaVmGet HaEnable HaDisable`;
 
 /** TokenGuard confines them to the user's VMs and data, and they answer with nothing else. */
 const CONFINED = `
@@ -148,6 +148,7 @@ export const PRIVACY_RULES: ReadonlyMap<string, PrivacyRule> = new Map<string, P
   ["VmBottlenecks", { needsOwnVm: true, json: withOwnNeighbours }],
   // The names of a guest's files must not be taken for messages.
   ...each("BackupFileList BackupFileGet", { isFilteredByHandler: true }),
+  ...each("SnapshotFileList SnapshotFileGet", { needsOwnVm: true, isFilteredByHandler: true }),
 ]);
 
 function each(ids: string, rule: PrivacyRule): readonly (readonly [string, PrivacyRule])[] {

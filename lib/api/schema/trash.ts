@@ -11,6 +11,10 @@ const TrashedFileSchema = z.object({
   state: z.enum(["kept", "missing", "foreign"]).openapi({
     description: "foreign: not the deleted file but another one, which nobody wanted to delete",
   }),
+  unseen: flag(
+    "Set if the answering host lacks its pool, such as a local one of the entry's host. Its state and size " +
+      "are then those that were recorded",
+  ).optional(),
 }).openapi("TrashedFile");
 
 const StateSchema = z.array(z.enum(["variables", "tpm"]));

@@ -403,6 +403,10 @@ export const VmCreateOptionsSchema = z.strictObject({
       "A VM that is off or runs. The new one is made on its host, with its hardware and its UEFI variables. " +
       "Disks whose source is one of its disks get their content",
   }),
+  snapshot: text(
+    "With clone_of: the name of a snapshot. The hardware, the UEFI variables and the sources are then those " +
+      "of that time, see SnapshotDefinition",
+  ).optional(),
   uuid: Uuid.optional().openapi({
     description:
       "For a VM that no longer exists and is restored from its backup: its UUID, which it gets back",
@@ -422,7 +426,10 @@ function markUnmentionedGenid(vmdef: unknown): unknown {
 }
 
 export const VmUpdateOptionsSchema = z.strictObject({
-  vmdef: z.preprocess(markUnmentionedGenid, VmdefSchema),
+  vmdef: z.preprocess(markUnmentionedGenid, VmdefSchema) as z.ZodType<
+    model.Vmdef,
+    z.input<typeof VmdefSchema>
+  >,
   deletestorage: flag("Also delete the storage of managed disks that the new definition no longer has")
     .default(false),
   dropsnapshots: flag("Delete the snapshots that cannot move with a disk, as to or from Ceph").optional(),

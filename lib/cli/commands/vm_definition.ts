@@ -297,9 +297,11 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "The clone is made on the same host, and does not depend on the original. It has the same hardware and " +
       "UEFI variables, but its own MAC addresses and generation id, an empty TPM, and no fixed address by " +
       "cloud-init. Flags change it further. A running VM is copied from a temporary snapshot. A stopped " +
-      "one must stay off until its disks are copied.",
+      "one must stay off until its disks are copied. With --snapshot, the clone has the disks and the " +
+      "hardware of that time, and the original may do as it likes meanwhile.",
     arguments: [VM, { name: "name", summary: "The name of the clone", kind: "word" }],
     flags: [
+      { name: "snapshot", value: "<name>", summary: "Clone this snapshot instead of the present state" },
       { name: "pool", value: "<pool>", kind: "storage", summary: "Put its disks in this file or Ceph pool" },
       ...DEFINITION_FLAGS.filter(({ name }) => name !== "name" && name !== "firmware"),
       ...REMOVAL_FLAGS,

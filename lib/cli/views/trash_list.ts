@@ -63,8 +63,8 @@ function trashListView(hostName: (uuid: string) => string): View<TrashedVm> {
 
 /** The paths of the files, and which of them cannot be restored. */
 function pathsOf({ files, state, busy }: TrashedVm): string {
-  const paths = files.map(({ path, state }) => {
-    if (state === "kept") return path;
+  const paths = files.map(({ path, state, unseen }) => {
+    if (state === "kept") return unseen ? `${path} (on another host)` : path;
     return `${path} (${state === "missing" ? "gone" : "another file, which nobody deleted"})`;
   });
   // The variables of a deleted VM are among its files.

@@ -22,6 +22,7 @@ import { addBackupOperations } from "./routes/backups.ts";
 import { addBackupJobOperations } from "./routes/jobs.ts";
 import { addRestoreOperations } from "./routes/restores.ts";
 import { addBackupTargetOperations, LOCKS_CAPABILITY } from "./routes/targets.ts";
+import { addTrackingOperation, bitmapRelease } from "./routes/tracking.ts";
 import { addVaultProtocolOperations } from "./routes/vault_protocol.ts";
 import { addVaultOperations, VAULT_SELECTION_CAPABILITY, VAULTS_CAPABILITY } from "./routes/vaults.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
@@ -96,7 +97,15 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       service,
       isOlder: (host) => lacksCapability(api, host, JOB_VMS_CAPABILITY),
     });
-    addBackupOperations(endpoints, { service, tracking, inventory, owners, allAnnounceRenames });
+    addTrackingOperation(api, service);
+    addBackupOperations(endpoints, {
+      releasingBitmaps: bitmapRelease(api, service),
+      service,
+      tracking,
+      inventory,
+      owners,
+      allAnnounceRenames,
+    });
     addProtectionOperation(api, service);
     addRestoreOperations(endpoints, {
       service,
@@ -187,6 +196,9 @@ function registerJobs(
   on("started", () => service.wake = backUp);
   // Only this host can tell whether an overlay in one of its local pools is gone.
   every(3_600_000, "unpin the backups of abandoned restores", () => storage.streamPins.needing(() => true));
+  every(3_600_000, "remove the bitmaps that nothing needs", async () => {
+    if (await storage.refusal({ atGlance: true }) === undefined) await service.sweepBitmaps();
+  });
   every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
   every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
   every(15_000, "pull backups", async () => {

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../error.ts";
 import { safe } from "../message.ts";
-import type { Vmdef } from "../vm.ts";
+import type { Net, Vmdef } from "../vm.ts";
 import { keptBootOrder } from "./boot_order.ts";
+import { matchNets } from "./same_devices.ts";
 
 /** A definition without the NICs that have these addresses. @throws VirtxError invalid */
 export function withoutNics(def: Vmdef, macs: readonly string[] = []): Vmdef {
@@ -15,11 +16,15 @@ export function withoutNics(def: Vmdef, macs: readonly string[] = []): Vmdef {
       safe(`The VM has no NIC with the MAC address ${JSON.stringify(unknown)}`),
     );
   }
-  const nets = def.nets.filter(({ mac }) => !removed.includes(mac));
+  return withNics(def, def.nets.filter(({ mac }) => !removed.includes(mac)));
+}
+
+/** A definition with other NICs. Its boot order follows those that stay. */
+export function withNics(def: Vmdef, nets: readonly Net[]): Vmdef {
   return {
     ...def,
     nets,
     boot_order: keptBootOrder({ ...def, nets }, def, undefined),
-    ...nets[0] !== def.nets[0] && { network_boot: undefined },
+    ...matchNets(def.nets, nets)[0] !== 0 && { network_boot: undefined },
   };
 }

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The forms that copy a VM's disks or keep their state. */
 import type { JSX } from "preact";
+import { useState } from "preact/hooks";
 import { cloneDefinition } from "../../cli/definition/copy.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Vmdef } from "../../model/vm.ts";
+import { ask } from "../live/api.ts";
 import { call } from "../live/calls.ts";
 import type { VmRow } from "../live/messages.ts";
 import { vmWords } from "../parts/command_line.tsx";
@@ -71,6 +73,8 @@ export function backup(vm: VmRow): void {
 
 function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
   const { uuid, name } = vm, options = usePoolChoices(vm.host, "backup");
+  // The fields must not change while the form is open.
+  const [wasOff] = useState(() => isOff(uuid));
   return (
     <FormDialog
       title={`Back up ${name}`}
@@ -78,23 +82,32 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
       initial={{
         pool: SHARED_ROOT as string,
         full: false as boolean,
+        incremental: false as boolean,
         compress: false as boolean,
         exclude: "",
       }}
-      fields={() => [{ key: "pool", label: "Pool", options }, { key: "full", label: "Full backup" }, {
-        key: "compress",
-        label: "Compress",
-      }, EXCLUDE]}
+      fields={() => [
+        { key: "pool", label: "Pool", options },
+        wasOff ? { key: "incremental", label: "Incremental backup" } : { key: "full", label: "Full backup" },
+        { key: "compress", label: "Compress" },
+        EXCLUDE,
+      ]}
       plan={(body) => ({
-        // Older hosts refuse the field.
         call: call("POST /vms/{uuid}/backups", {
           uuid,
-          body: { ...body, compress: body.compress || undefined, exclude: excluded(body.exclude) },
+          body: {
+            ...body,
+            // Older hosts refuse these fields.
+            incremental: body.incremental || undefined,
+            compress: body.compress || undefined,
+            exclude: excluded(body.exclude),
+          },
         }),
         words: ["vm", "backup", ...vmWords([vm]), ...flags({ ...body, exclude: excluded(body.exclude) })],
         effects: [
           `Its disks and its definition are copied to ${body.pool}.`,
-          !body.full && !isOff(uuid) && "Where possible, only the changes since the last backup are copied.",
+          (isOff(uuid) ? body.incremental : !body.full) &&
+          "Where possible, only the changes since the last backup are copied.",
           isOff(uuid) ? "Starting the VM cancels the backup." : KEEPS_RUNNING,
         ],
         done: `${name} was backed up.`,
@@ -103,18 +116,24 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
   );
 }
 
-export async function clone(vm: VmRow): Promise<void> {
-  const { def, flaw } = await readSizedVm(vm.uuid);
+/** @param snapshot the name of the one to clone, instead of the present state */
+export async function clone(vm: VmRow, snapshot?: string): Promise<void> {
+  const { def: present, flaw } = await readSizedVm(vm.uuid);
   if (flaw) throw new Error(`Cannot clone ${vm.name}: its definition is incomplete: ${flaw}`);
-  showDialog(() => <CloneForm vm={vm} def={def} />);
+  const def = snapshot === undefined
+    ? present
+    : await ask("GET /vms/{uuid}/snapshots/definition", { uuid: vm.uuid, query: { name: snapshot } });
+  showDialog(() => <CloneForm vm={vm} def={def} snapshot={snapshot} />);
 }
 
-function CloneForm({ vm, def }: { readonly vm: VmRow; readonly def: Vmdef }): JSX.Element {
+function CloneForm(
+  { vm, def, snapshot }: { readonly vm: VmRow; readonly def: Vmdef; readonly snapshot: string | undefined },
+): JSX.Element {
   const pools = usePoolChoices(vm.host, "copy");
   const reconnection = useReconnection(def);
   return (
     <FormDialog
-      title={`Clone ${vm.name}`}
+      title={snapshot ? `Clone ${vm.name} as it was at ${snapshot}` : `Clone ${vm.name}`}
       action="Clone"
       initial={{ name: "", pool: "", net: reconnection.initial, start: false as boolean }}
       fields={() => [
@@ -128,11 +147,13 @@ function CloneForm({ vm, def }: { readonly vm: VmRow; readonly def: Vmdef }): JS
         const { def: trusted, notes } = withoutUntrusted({ ...def, nets });
         const vmdef = withRemovedSettings(cloneDefinition(trusted, name, pool || undefined), def);
         return {
-          call: creating(() => ({ vmdef, host: vm.host, clone_of: vm.uuid }), start),
-          words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ pool, start }), ...words],
+          call: creating(() => ({ vmdef, host: vm.host, clone_of: vm.uuid, snapshot }), start),
+          words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ snapshot, pool, start }), ...words],
           effects: [
             `${name} gets the same hardware and tags, full copies of the disks, and new MAC addresses.`,
-            isOff(vm.uuid)
+            snapshot
+              ? `Its hardware and disks are those of the snapshot. ${vm.name} stays as it is.`
+              : isOff(vm.uuid)
               ? `${vm.name} must stay off meanwhile.`
               : `${vm.name} keeps running, and is copied from a temporary snapshot.`,
             ...notes.map((note) => `Note: ${note}.`),

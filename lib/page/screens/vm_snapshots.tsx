@@ -4,6 +4,7 @@ import { amount } from "../../cli/output/human.ts";
 import { CONSISTENCY_WORDS } from "../../cli/views/consistency.ts";
 import type { Snapshot } from "../../model/api.gen.ts";
 import { ACTIONS, offerOf } from "../actions/actions.tsx";
+import { clone } from "../actions/copy_forms.tsx";
 import { isOff } from "../actions/definitions.ts";
 import { reverting } from "../actions/reverts.ts";
 import { call, readTagged } from "../live/calls.ts";
@@ -13,6 +14,7 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Note } from "../parts/basics.tsx";
 import { vmWords } from "../parts/command_line.tsx";
+import { browseFiles } from "../parts/file_browser.tsx";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
@@ -62,6 +64,13 @@ export function Snapshots({ vm, isProtected }: VmTabProps): JSX.Element {
         snapshot
           ? [
             { label: "Revert", may: may && !isProtected, run: () => revert(vm, snapshot) },
+            { label: "Clone", may, run: () => clone(vm, snapshot.name) },
+            {
+              label: "Files",
+              may: cluster.link.user?.scope?.file_restore ? may : "admin",
+              run: () =>
+                browseFiles({ uuid: vm.uuid, vmName: vm.name, kind: "snapshot", name: snapshot.name }),
+            },
             { label: "Edit", may, run: () => edit(vm, snapshot) },
             { label: "Delete", may, isDangerous: true, run: () => remove(vm, snapshot) },
           ]

@@ -122,6 +122,9 @@ export class Storage {
   readonly arriving: ArrivingDisks;
   /** Their code is loaded by the first call. */
   readonly backups: () => Promise<BackupStore>;
+  readonly guestFileSessions = once(async () =>
+    new (await import("../guest_file_sessions.ts")).GuestFileSessions()
+  );
   readonly streamPins: StreamPins;
   readonly streamFiles: () => Promise<StreamFiles>;
   readonly workDirectories: WorkDirectories;

@@ -17,12 +17,15 @@ const KEEPS_BUFFERS = { MALLOC_MMAP_THRESHOLD_: `${8 << 20}`, MALLOC_TRIM_THRESH
 const CONNECT_POLL_MS = 4;
 const START_MS = 60_000;
 const END_MS = 30_000;
+const SHARED_CLIENTS_MAX = 4;
 
 const ALLOCATION = "base:allocation";
 const READS_AS_ZERO = 2;
 
 /** A disk as a guest would see it. */
 export interface OpenImage extends AsyncDisposable, Pick<NbdClient, "bytes" | "read" | "write" | "flush"> {
+  /** Where other programs can connect, if it is shared. */
+  readonly socket: string;
   /** The whole blocks of a range that may have data. */
   data(range: Range, blockBytes?: number): Promise<Range[]>;
 }
@@ -32,6 +35,8 @@ export interface ImageUse {
   readonly access: "peek" | "read" | "write";
   /** Compresses what is written. That must be whole clusters of a qcow2 image, which hold no data yet. */
   readonly compresses?: boolean;
+  /** Lets other programs connect too. The process then ends with the last connection. */
+  readonly isShared?: boolean;
 }
 
 /** Opens images through qemu-nbd. Each process ends with its only connection, and so with virtxd. */
@@ -46,22 +51,23 @@ export class Images {
   }
 
   /** Opens exactly the files of the content, whatever their headers name. @throws VirtxError storage */
-  async open(content: Content, { access, compresses }: ImageUse): Promise<OpenImage> {
+  async open(content: Content, { access, compresses, isShared }: ImageUse): Promise<OpenImage> {
     await (this.#isPrepared ??= this.#prepare());
     const id = crypto.randomUUID().slice(0, 13);
     const socket = `${this.#directory}/${id}`;
     const chain = [content, ...content.bases ?? []];
     const locking = access === "peek" ? "off" : "auto";
-    const node = chain.reduceRight<object | null>((below, { format }, at) => ({
+    const node = chain.reduceRight<object | null>((below, { format, remote }, at) => ({
       driver: format,
       backing: format === "qcow2" ? below : undefined,
-      file: { driver: "file", filename: theOther(at), locking },
+      file: remote ?? { driver: "file", filename: theOther(at), locking },
     }), null);
     const ended = awaitedLater(this.#programs.run(content.file, id, {
       program: QEMU_NBD,
       args: [
         `--socket=${socket}`,
         ...access === "write" ? [] : ["--read-only"],
+        ...isShared ? [`--shared=${SHARED_CLIENTS_MAX}`] : [],
         // Zeros have to free their clusters, so that these can be written again.
         ...compresses ? ["--discard=unmap"] : [],
         `json:${
@@ -86,7 +92,7 @@ export class Images {
       const said = await settlesWithin(1_000, ended) ? (await ended).stderr.trim().split("\n")[0] : "";
       throw new VirtxError("storage", said || msg`qemu-nbd does not start`, { cause });
     }
-    return imageOf(client, () => close(END_MS));
+    return imageOf(client, socket, () => close(END_MS));
   }
 
   /** A process whose virtxd was killed before it connected still waits, and holds its locks. */
@@ -112,10 +118,11 @@ async function connect(path: string, ended: Promise<unknown>): Promise<Deno.Conn
   }
 }
 
-function imageOf(client: NbdClient, close: () => Promise<void>): OpenImage {
+function imageOf(client: NbdClient, socket: string, close: () => Promise<void>): OpenImage {
   const { bytes } = client;
   return {
     bytes,
+    socket,
     read: (into, offset) => client.read(into, offset),
     write: (range, data) => client.write(range, data),
     flush: () => client.flush(),

@@ -7,7 +7,6 @@ import { VirtxError } from "../../model/error.ts";
 import { backupBitmap } from "../../model/storage/bitmap_names.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import { errnoCode } from "../../posix/errno.ts";
-import type { BackupStore } from "../../storage/backups/backup_store.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 
 export interface BitmapRemovalOptions {
@@ -68,16 +67,6 @@ export async function removeBitmaps(
 ): Promise<void> {
   if (target === undefined) return await storage.layers.removeFromChain(files, (one) => names.includes(one));
   for (const name of names) await hypervisor.backups.drop(vm, name, [target]);
-}
-
-/** The IDs of a VM's latest backups in these pools. Only those can be built on. */
-export async function latestBackupIds(
-  store: Pick<BackupStore, "history">,
-  vm: string,
-  pools: readonly string[],
-): Promise<readonly string[]> {
-  const histories = await Promise.all(pools.map((pool) => store.history(vm, pool)));
-  return histories.flatMap((history) => history.at(-1)?.id ?? []);
 }
 
 /** A file that is lost or damaged, or that only QEMU may read, has nothing that virtxd could remove. */

@@ -57,6 +57,7 @@ import { disksOf, mayHold } from "../ownership/registered_disks.ts";
 import type { VmHolders } from "../ownership/vm_holders.ts";
 import { type ChangeOutcome, withWarning } from "../interfaces/use_cases.ts";
 import { type ChangePlan, gained, lost, named, nameIn } from "./change_plan.ts";
+import { removeDepartingBitmaps } from "./departing_bitmaps.ts";
 import { DiskRemoval } from "./disk_removal.ts";
 import { provisioned } from "./disks.ts";
 import { LibvirtStep, overtaken } from "./libvirt_step.ts";
@@ -87,7 +88,9 @@ export interface ChangesOptions {
     | "disks"
     | "files"
     | "images"
+    | "layers"
     | "leases"
+    | "paths"
     | "room"
     | "seeds"
     | "states"
@@ -403,6 +406,7 @@ export class Changes {
       ...running.map((path) => [path, "the VM itself, which runs with it"] as const),
     ]);
     const removed = this.#unlessTaken(change, change.removed, users);
+    await removeDepartingBitmaps(this.#o, change);
     await this.#recordOwner(change, users, others !== NOBODY);
     const discarded = await this.#removal.discard({ ...change, removed });
     const spared = change.removed.filter((path) => users.has(path) && !running.includes(path))

@@ -131,6 +131,11 @@ export class Original {
     }, { isDryRun });
   }
 
+  /** For a caller that supplies the content of the disks, and watches them. */
+  static ofDefinition(o: OriginalOptions, xml: string): Original {
+    return new Original(o, xml, () => Promise.resolve(undefined), undefined, []);
+  }
+
   /** What the guest would see of these disks. Throws as {@link requirePlain}. */
   async contents(paths: readonly string[]): Promise<readonly MeasuredContent[]> {
     this.requirePlain(paths);

@@ -13,6 +13,7 @@ import type { Mode } from "../../model/dry_run.ts";
 import { errorDetail, errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
+import { diskRef } from "../../model/storage/disk_ref.ts";
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import { fileOf } from "../../model/storage/snapshot_tree.ts";
 import type { TrashKind } from "../../model/storage/trash.ts";
@@ -129,7 +130,7 @@ export class DeletedVms implements TrashUseCases {
 
   async list(wanted?: (owner: TrashOwner) => boolean): Promise<readonly TrashedVm[]> {
     const entries = await this.#o.trash.list(wanted);
-    return entries.map(({ id, info, damage, busy, files, bytes }) => ({
+    return entries.map(({ id, info, damage, busy, files, bytes, unseenBytes = 0 }) => ({
       id,
       vm: info?.vm ?? "",
       name: info?.name ?? "",
@@ -140,8 +141,11 @@ export class DeletedVms implements TrashUseCases {
       kind: kindOf(info),
       custom: ifReadable(() => info?.xml ? parseSummary(info.xml).custom : undefined),
       ...info?.pruned !== undefined && { pruned: info.pruned },
-      size: Math.ceil(bytes / (1 << 20)),
-      files: files.filter(({ path, state }) => !isStateCopy(path) || state === "foreign"),
+      size: Math.ceil((bytes + unseenBytes) / (1 << 20)),
+      files: files.filter(({ path, state }) => !isStateCopy(path) || state === "foreign")
+        .map(({ path, state }) =>
+          state === "unseen" ? { path, state: "kept", unseen: true } : { path, state }
+        ),
       state: stateNames(files.filter(({ state }) => state === "kept").map(({ path }) => statePartAt(path))),
       busy,
       damage,
@@ -165,6 +169,8 @@ export class DeletedVms implements TrashUseCases {
       });
     const warnings = [...plan?.warnings ?? []];
     let vm = "";
+    /** Whether the files go back to their VM, even if that is only recorded. */
+    let isWholeVm = false;
     let steps: Succession | undefined;
     const attempt = crypto.randomUUID();
     let reclaimed: readonly string[] = [];
@@ -192,6 +198,7 @@ export class DeletedVms implements TrashUseCases {
         if (lost.length > 0) {
           throw new VirtxError("conflict", msg`${loss}, so VM "${info.name}" cannot be defined again`);
         }
+        isWholeVm = true;
         const edited = (xml: string) => {
           const renamed = plan.edited(withoutLeases(xml));
           return own.state.uefi && hasLocalVariables(renamed)
@@ -258,9 +265,20 @@ export class DeletedVms implements TrashUseCases {
       warnings.push(...await this.#relink(plan));
     }
     warnings.push(...(await this.#damages(files, entry?.info?.deletedAt ?? 0)).map(safe));
+    if (!isWholeVm) await this.#removeBitmaps(files);
     if (vm !== "") warnings.push(...await steps?.after() ?? []);
     log.info("restored from the trash", { entry: id, vm: vm || undefined, files: files.join(", ") });
     return { vm, files, ...withListFields("warnings", warnings) };
+  }
+
+  /** For disks that return without a VM. Those with overlays are only of use to the VM that had them. */
+  async #removeBitmaps(files: readonly string[]): Promise<void> {
+    const { storage: { layers }, log } = this.#o;
+    if (files.some(isSnapshotFile)) return;
+    for (const path of files.filter((path) => diskRef(path).inFilePool)) {
+      await layers.removeFromChain([path], () => true)
+        .catch((error) => logFailure(log, "warn", "cannot remove the bitmaps of a disk", error, { path }));
+    }
   }
 
   /** Decides under which UUID and paths an entry comes back. @throws VirtxError invalid, duplicate */

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { StoredUserData } from "../../domain_xml/user_data.ts";
 import type { DiskUsage, SnapshotList } from "../../model/api.gen.ts";
 import type { EditGuard, Mode } from "../../model/dry_run.ts";
 import type { MessageLike } from "../../model/message.ts";
 import type { Image } from "../../model/storage/image.ts";
 import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
+import type { MeasuredContent } from "../../storage/content.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { Workflow } from "./workflow.ts";
 import type { ChangeOutcome, VmUseCases } from "./use_cases.ts";
@@ -29,6 +31,32 @@ export interface RevertOptions {
 /** A revert that changes the definition is an update. */
 export type RevertUpdates = Pick<VmUseCases, "update" | "check">;
 
+/** What the guest saw of a disk at a snapshot. */
+export interface SnapshotDisk {
+  readonly content: MeasuredContent;
+  /** For a file: the layers over it, the top first. */
+  readonly layers?: readonly string[];
+}
+
+/** A VM as it was at a snapshot. Its name, its custom fields and the paths of its disks are today's. */
+export interface SnapshotMachine {
+  readonly xml: string;
+  /** With the sizes that its disks had. */
+  readonly def: Vmdef;
+  readonly disks: ReadonlyMap<string, SnapshotDisk>;
+  readonly userData: StoredUserData | undefined;
+  /** Its UEFI variables, if the snapshot has them. */
+  readonly variables: Uint8Array<ArrayBuffer> | undefined;
+  /** How a clone differs from it. */
+  readonly warnings: readonly MessageLike[];
+}
+
+/** Until it is disposed, this host neither deletes the snapshot nor merges the VM's layers. */
+export interface HeldSnapshot extends Disposable {
+  /** Throws if another host or tool has changed its files. Call it once they are read, or locked. */
+  requireUnchanged(): Promise<undefined>;
+}
+
 /** The snapshots of this host's VMs. A VM must be off or run, unless something else is said. */
 export interface SnapshotUseCases {
   list(uuid: string): Promise<SnapshotList>;
@@ -43,6 +71,15 @@ export interface SnapshotUseCases {
     host: string,
     name: string,
   ): Promise<{ readonly id: string; readonly vmdef: Vmdef }>;
+  /** The definition from which a clone of a snapshot starts. It takes no lock. */
+  definitionAt(uuid: string, name: string): Promise<Vmdef>;
+  /** Opens a snapshot for a clone. The VM may also be paused. */
+  openMachine(uuid: string, name: string, mode?: Mode): Promise<HeldSnapshot & SnapshotMachine>;
+  /**
+   * Opens the disks of a snapshot. Any host that has their pools can. The errors only give the reason.
+   * @param host the VM's
+   */
+  openDisks(uuid: string, host: string, name: string): Promise<HeldSnapshot & Pick<SnapshotMachine, "disks">>;
   /** Does what an update has left in the tree. Needs the VM's lock. What fails is tried again later. */
   finishUpdate(uuid: string, merges: boolean, control?: OperationControl): Promise<ChangeOutcome>;
   /** Deletes and merges the snapshots that hold these disks, before their VM is deleted. Needs its lock. */

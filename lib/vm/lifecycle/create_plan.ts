@@ -94,7 +94,7 @@ export async function planCreate(
   const owner = successor && replaces || uuid;
   const checked = await checker.check({
     vm: owner,
-    def: successor?.def ?? vmdef,
+    def: source.withContents?.(successor?.def ?? vmdef) ?? successor?.def ?? vmdef,
     old: undefined,
     tag: uuid,
     taken: claimResources(o.claims, mode, owner, vmdef),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Where a new VM comes from: its request alone, another VM, a backup, or the files of another product. */
+/** Where a new VM comes from: its request alone, another VM or its snapshot, a backup, or another product. */
 import { buildDomainXml } from "../../domain_xml/build.ts";
 import type { DomainContext } from "../../domain_xml/context.ts";
 import { withCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
@@ -7,13 +7,16 @@ import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { type StoredUserData, userDataIn } from "../../domain_xml/user_data.ts";
 import type { ClusterPlatform } from "../../host/cluster_platform.ts";
 import { inheritedInstance } from "../../model/definition/cloud_init_documents.ts";
+import { changesFirmware } from "../../model/definition/firmware.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
 import { type BackedUpDisk, restoredFrom } from "../../model/storage/backup.ts";
 import { isFromProxmox } from "../../model/storage/ova.ts";
-import { isWritten, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
+import { allDisks, isWritten, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
+import { onStorage } from "../../posix/storage_error.ts";
+import type { NewDisk } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { StoredVm } from "../../storage/stored_vmdef.ts";
 import { subjectOf } from "../associations/associations.ts";
@@ -26,9 +29,10 @@ import { withSourceLayers } from "../changes/layered_disks.ts";
 import { type DefinitionObstacle, requireNone } from "../changes/obstacles.ts";
 import type { RestorePlan } from "../changes/restoring.ts";
 import { requireValidClone } from "../changes/valid_change.ts";
+import type { HeldSnapshot, SnapshotMachine, SnapshotUseCases } from "../interfaces/disk_use_cases.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { warningsAbout } from "./plan.ts";
+import { type PlanMode, warningsAbout } from "./plan.ts";
 
 /** Dependencies of {@link openCreateSource}. */
 export interface CreateSourceOptions extends OriginalOptions {
@@ -38,6 +42,7 @@ export interface CreateSourceOptions extends OriginalOptions {
   readonly platform: ClusterPlatform;
   readonly hooks: Pick<VmHooks, "planImport">;
   readonly liveClones: () => Promise<LiveCloning>;
+  readonly snapshots: () => Promise<Pick<SnapshotUseCases, "openMachine">>;
 }
 
 /** Supplies what a new VM gets in addition to its request. */
@@ -45,6 +50,8 @@ export interface CreateSource {
   /** Whether the machine has run elsewhere, so that it may keep what a new one could not get yet. */
   readonly hasExisted?: boolean;
   readonly userData?: StoredUserData | undefined;
+  /** Tells the disks where their content is, if their `source` alone does not. */
+  withContents?(def: Vmdef): Vmdef;
   /** The warnings that hold even if the definition is refused. */
   warnings?(uuid: string, def: Vmdef): readonly FieldIssue[];
   plan(vm: NewVm): Promise<SourcePlan>;
@@ -85,11 +92,20 @@ export interface SourcePlan {
 export async function openCreateSource(
   o: CreateSourceOptions,
   request: VmCreateOptions,
-  mode: Mode,
+  mode: PlanMode,
 ): Promise<CreateSource> {
-  const { vmdef, clone_of, ova } = request;
+  const { vmdef, clone_of, snapshot, ova } = request;
   const requireSources = (xml?: string): void =>
     requireNone(sourceObstacles(vmdef, { xml, ova }), msg`create VM "${vmdef.name}"`);
+  if (clone_of !== undefined && snapshot !== undefined) {
+    const machine = await (await o.snapshots()).openMachine(clone_of, snapshot, mode);
+    // A dry run reads no disk, so it holds nothing.
+    if (mode.held) mode.held.use(machine);
+    else machine[Symbol.dispose]();
+    requireValidClone(vmdef, parseDomainXml(machine.xml).def);
+    requireSources(machine.xml);
+    return snapshotSource(o, clone_of, machine);
+  }
   if (clone_of !== undefined) {
     const original = await Original.read(o, clone_of, "clone", mode.isDryRun, true);
     requireValidClone(vmdef, parseDomainXml(original.xml).def);
@@ -140,6 +156,48 @@ function cloneSource(o: CreateSourceOptions, uuid: string, original: Original, m
         bringsVariables: true,
         stage: () => Promise.resolve(draft),
       };
+    },
+  };
+}
+
+/** @param uuid that of the VM which has the snapshot */
+function snapshotSource(
+  o: CreateSourceOptions,
+  uuid: string,
+  machine: HeldSnapshot & SnapshotMachine,
+): CreateSource {
+  const original = Original.ofDefinition(o, machine.xml);
+  const withContent = (disk: NewDisk): NewDisk => {
+    const { content, layers } = machine.disks.get(disk.source ?? "") ?? {};
+    if (layers) return { ...disk, layers };
+    return content ? { ...disk, staged: content } : disk;
+  };
+  return {
+    hasExisted: true,
+    userData: machine.userData,
+    withContents(def) {
+      const [osdisk = def.osdisk, ...disks] = allDisks(def).map(withContent);
+      return { ...def, osdisk, disks };
+    },
+    warnings: (
+      clone,
+      def,
+    ) => [...original.warnings(clone, def), ...warningsAbout("snapshot", machine.warnings)],
+    plan({ uuid: clone, def, context }) {
+      const { newXml, complete: copyPresentVariables } = original.plan(clone, def, context);
+      const variables = changesFirmware(def, machine.def) ? undefined : machine.variables;
+      const complete = async (): Promise<undefined> => {
+        // The present ones are better than none: many systems only boot by an entry in them.
+        await (variables ? o.storage.variables.installFirst(clone, variables) : copyPresentVariables?.());
+        return await onStorage(msg`Cannot create VM "${def.name}"`, machine.requireUnchanged);
+      };
+      return Promise.resolve({
+        warnings: [],
+        xml: newXml,
+        predecessor: subjectOf(uuid, machine.xml),
+        bringsVariables: true,
+        stage: () => Promise.resolve({ newXml, copies: "files", complete }),
+      });
     },
   };
 }

@@ -2,7 +2,7 @@
 import { VirtxError } from "../../model/error.ts";
 import { settlesWithin } from "../../std/timeout.ts";
 import { currentOperation } from "../operations/operation_handle.ts";
-import { type Blocker, currentRequest, VmBlocked } from "./patience.ts";
+import { type Blocker, refuseFor } from "./patience.ts";
 import { STILL_STREAMING } from "../../model/disk_stream.ts";
 import { type MessageLike, msg, safe } from "../../model/message.ts";
 
@@ -77,11 +77,6 @@ export class BackupRuns {
     run.stop.abort(new VirtxError("cancelled", msg`it was cancelled in favour of ${safe(to)}`));
     await run.ended;
   }
-}
-
-function refuseFor(blocker: Blocker | undefined, message: MessageLike): void {
-  const request = currentRequest();
-  if (blocker && !(request?.isDryRun && request.waitsIfBusy)) throw new VmBlocked(message, blocker);
 }
 
 function endsInTime({ name, deadlineMs, ended, operation }: Run): Promise<boolean> {

@@ -49,6 +49,12 @@ export class VmBlocked extends VirtxError {
   }
 }
 
+/** The dry run of a request that would wait passes. @throws VmBlocked */
+export function refuseFor(blocker: Blocker | undefined, message: MessageLike): void {
+  const request = currentRequest();
+  if (blocker && !(request?.isDryRun && request.waitsIfBusy)) throw new VmBlocked(message, blocker);
+}
+
 /** Call it without the VM's lock, which a blocker needs in order to end. */
 export async function retryWhenFree<T>(task: () => Promise<T>): Promise<T> {
   for (;;) {

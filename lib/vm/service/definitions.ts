@@ -105,6 +105,7 @@ export function createDefinitionParts(
     imports,
     lastOwners,
     liveClones: disks.liveClones,
+    snapshots: disks.snapshots,
   });
   const changing = {
     startCheck,

@@ -29,6 +29,8 @@ export interface RevertTarget {
   readonly hasTpm: boolean;
   /** Where the snapshot's definition and TPM state differ from the VM's. */
   readonly differences: readonly string[];
+  /** The disks of the snapshot's definition that neither the snapshot nor the VM has. */
+  readonly missing: readonly string[];
   readonly warnings: readonly string[];
 }
 
@@ -48,7 +50,16 @@ export async function revertTarget(
   const notes = firmware
     ? [`the snapshot was taken with ${firmware}, but the firmware and its variables stay`]
     : [];
-  const target = { now, def: plain, isWhole, needsUpdate, hasTpm: false, differences: [], warnings: notes };
+  const target = {
+    now,
+    def: plain,
+    isWhole,
+    needsUpdate,
+    hasTpm: false,
+    differences: [],
+    missing: [],
+    warnings: notes,
+  };
   const reading = readState(storage, snapshot).then(async (saved) => ({
     ...saved,
     state: await tpmStateIn(storage, saved),
@@ -81,7 +92,7 @@ export async function revertTarget(
     warnings.push(`the CD "${disk.path}" no longer exists, so its drive is empty`);
     return { ...disk, path: "" };
   });
-  return { ...known, def: withDisks(def, disks), warnings, userData: saved.userData };
+  return { ...known, def: withDisks(def, disks), missing, warnings, userData: saved.userData };
 }
 
 /** The definition as a scoped token would have to request it. A retained disk counts as a new one. */

@@ -23,15 +23,26 @@ import type { Resumption } from "../guest/start_plan.ts";
 import { offOrAhead } from "../local/local_vms.ts";
 import type { CheckedChange, Workflow } from "../interfaces/workflow.ts";
 import type {
+  HeldSnapshot,
   RevertOptions,
   RevertUpdates,
   SnapshotLabels,
+  SnapshotMachine,
   SnapshotUseCases,
 } from "../interfaces/disk_use_cases.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
 import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { LayeredVm, type LayeredVmOptions } from "./layered_vm.ts";
+import { LayeredVm } from "./layered_vm.ts";
+import { SnapshotReaders } from "./readers.ts";
+import {
+  definitionOn,
+  type ReadingOptions,
+  requireSameFiles,
+  snapshotDisks,
+  snapshotMachine,
+  type SnapshotOfVm,
+} from "./reading.ts";
 import { planResumption } from "./resuming.ts";
 import { checkRevert, layersOf, revertWarnings } from "./reverting.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
@@ -49,8 +60,8 @@ import { type MessageLike, msg, safe, withFields } from "../../model/message.ts"
 const FORGOTTEN_FILES = "their files stay beside the disks, with .layer- in their names";
 
 /** Dependencies of {@link Snapshots}. */
-export interface SnapshotsOptions extends LayeredVmOptions, Pick<FreezeOptions, "freezes"> {
-  readonly platform: Pick<ClusterPlatform, "readsSubclusters">;
+export interface SnapshotsOptions extends ReadingOptions, Pick<FreezeOptions, "freezes"> {
+  readonly platform: Pick<ClusterPlatform, "context" | "readsSubclusters">;
   readonly work: VmWork;
   readonly turns: Pick<VmTurns, "isAwaited">;
   readonly shared: Pick<SharedDefinitions, "require">;
@@ -73,6 +84,7 @@ const LOOK_MS = 200;
 /** The use cases for the snapshots of this host's VMs. */
 export class Snapshots implements SnapshotUseCases {
   readonly #o: SnapshotsOptions;
+  readonly #readers = new SnapshotReaders();
 
   constructor(options: SnapshotsOptions) {
     this.#o = options;
@@ -169,6 +181,45 @@ export class Snapshots implements SnapshotUseCases {
     });
   }
 
+  async definitionAt(uuid: string, name: string): Promise<Vmdef> {
+    const { vms } = this.#o;
+    const verb = "read a snapshot of";
+    const xml = await vms.askDefinition(uuid, verb);
+    return await onStorage(msg`Cannot ${vms.what(uuid, verb)}`, async () => {
+      const { def } = await snapshotMachine(this.#o, { uuid, xml, snapshot: find(readTree(xml), name) });
+      return def;
+    });
+  }
+
+  async openMachine(uuid: string, name: string, mode: Mode = {}): Promise<HeldSnapshot & SnapshotMachine> {
+    const { vms, work } = this.#o;
+    // The lock lets a merge end, or give way.
+    return await work.onStorage(uuid, "clone", async () => {
+      await using vm = await LayeredVm.open(this.#o, uuid, "clone", [...STEADY, Runstate.paused], DRY_RUN);
+      return await onStorage(msg`Cannot ${vms.what(uuid, "clone")}`, async () => {
+        const { xml, tree } = await vm.read();
+        const read = { uuid, xml, snapshot: find(tree, name) };
+        return { ...await snapshotMachine(this.#o, read), ...this.#hold(read) };
+      });
+    }, { isDryRun: mode.isDryRun });
+  }
+
+  async openDisks(
+    uuid: string,
+    host: string,
+    name: string,
+  ): Promise<HeldSnapshot & Pick<SnapshotMachine, "disks">> {
+    const xml = await definitionOn(this.#o, uuid, host);
+    const read = { uuid, xml, snapshot: find(readTree(xml), name) };
+    return { disks: await snapshotDisks(this.#o, read), ...this.#hold(read, host) };
+  }
+
+  #hold(read: SnapshotOfVm, host?: string): HeldSnapshot {
+    const requireUnchanged = async (): Promise<undefined> =>
+      void requireSameFiles(read, await definitionOn(this.#o, read.uuid, host));
+    return { ...this.#readers.hold(read.uuid, read.snapshot.id), requireUnchanged };
+  }
+
   #planRevert(
     uuid: string,
     { name, stop, definition = false }: RevertOptions,
@@ -258,6 +309,7 @@ export class Snapshots implements SnapshotUseCases {
   async releaseDisks(uuid: string, paths: readonly string[], control?: OperationControl): Promise<void> {
     const what = this.#o.vms.what(uuid, "delete");
     this.#o.requireNoBackup(uuid, what);
+    this.#readers.requireNone(uuid, msg`Cannot ${what}`);
     await using vm = await LayeredVm.open(this.#o, uuid, "delete", OFF);
     await onStorage(msg`Cannot ${what}`, async () => {
       let { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
@@ -320,7 +372,7 @@ export class Snapshots implements SnapshotUseCases {
       if (failure === undefined) return;
       control?.warn(msg`its files are merged later: ${failure}`);
       if (control?.signal.aborted) control.stoppedEarly();
-    });
+    }, name);
   }
 
   async update(uuid: string, name: string, labels: SnapshotLabels, mode: Mode = {}): Promise<void> {
@@ -363,7 +415,7 @@ export class Snapshots implements SnapshotUseCases {
       this.#change(uuid, "delete a snapshot of", STEADY, DRY_RUN, async (vm) => {
         await requireSnapshot(vm, name);
         guard?.check(trees.named(readTree(vm.domain.xml)).map(labelsOf));
-      }),
+      }, name),
     forget: async (uuid) => {
       await this.#change(uuid, "forget the snapshots of", STEADY, DRY_RUN, requireNoLayers);
       return FORGOTTEN_FILES;
@@ -409,18 +461,25 @@ export class Snapshots implements SnapshotUseCases {
     });
   }
 
+  /** @param deleted the name of the snapshot that the task deletes */
   async #change<T>(
     uuid: string,
     verb: string,
     allowed: readonly Runstate[],
     { signal, isDryRun }: Mode & { readonly signal?: AbortSignal } = {},
     task: (vm: LayeredVm) => Promise<T> | T,
+    deleted?: string,
   ): Promise<T> {
     const { vms, work, requireNoBackup } = this.#o;
     return await work.onStorage(uuid, verb, async () => {
       requireNoBackup(uuid, vms.what(uuid, verb));
       await using vm = await LayeredVm.open(this.#o, uuid, verb, allowed, { isDryRun });
-      return await onStorage(msg`Cannot ${vms.what(uuid, verb)}`, async () => await task(vm));
+      const cannot = msg`Cannot ${vms.what(uuid, verb)}`;
+      if (deleted !== undefined && this.#readers.has(uuid)) {
+        const { id = "" } = trees.named(readTree(vm.domain.xml)).find(({ name }) => name === deleted) ?? {};
+        this.#readers.requireNone(uuid, cannot, id);
+      }
+      return await onStorage(cannot, async () => await task(vm));
     }, { signal, isDryRun });
   }
 
@@ -442,7 +501,12 @@ export class Snapshots implements SnapshotUseCases {
     try {
       const signal = alsoAbortedBy(control?.signal, awaited.signal);
       const tidying = new Tidying(this.#o, vm, signal, control);
-      await tidying.run(kinds);
+      // A merge would change the files under a reader. The recovery repeats it.
+      const isRead = kinds === ALL && this.#readers.has(vm.uuid);
+      await tidying.run(isRead ? QUICK : kinds);
+      if (isRead && trees.nextStep((await vm.read()).tree)) {
+        this.#readers.requireNone(vm.uuid, msg`the merge has to wait`);
+      }
       return tidying;
     } catch (error) {
       const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";

@@ -132,7 +132,7 @@ ${CREATE} infected --net bridge=br0 --net bridge=br0,link=down --fs-freeze no &&
 mkdir /vms/safe && ${MOUNT_BACKUP_POOL} && virtx storage add safe --backups-only
 ${CREATE} grown --disk size=1MiB,name=swap,skip-backup=yes && put grown 0 31 && virtx vm backup grown --pool safe
 virtx vm update grown --disk path=$(disk grown),size=2MiB && put grown 20 32
-virtx vm backup grown --pool safe | grep 'only the changes' && virtx backup protect grown --note audit
+virtx vm backup grown --pool safe $INCREMENTAL | grep 'only the changes' && virtx backup protect grown --note audit
 ${CREATE} moved --machine pc --disk size=1MiB,bus=ide && virtx vm export moved > moved.yaml
 virtx vm move-disk moved disk0.qcow2 /vms/ds/elsewhere.qcow2 && put moved 0 33
 ${CREATE} heir --disk size=1MiB,name=data,keep=yes && ${diskId("heir/disk1")} > heir.id
@@ -213,6 +213,8 @@ export async function recordState(
 ): Promise<StoredState> {
   const isSinceFifth = isSince(release, "0.5.0");
   const isSinceSixth = isSince(release, "0.6.0");
+  // 0.6.0 made an increment of a stopped VM without being asked.
+  const incremental = isSince(release, "0.7.0") ? "--incremental" : "";
   await using lab = await TestLab.up({ hosts: 2, sites: 2, bare: true, sanlock: true });
   const initialised = async (n: number): Promise<CliHost> => {
     await lab.host(n).install(executable, "/usr/local/bin/virtxd");
@@ -229,7 +231,7 @@ export async function recordState(
   if (isSinceFifth) await new OldHost(host).define("adopted", "adopted.img");
   const sites = deskOf({ desk: (n) => n === 1 ? desk : remote });
   for (const line of [...SETUP, ...isSinceFifth ? FIFTH_SETUP : [], ...isSinceSixth ? SIXTH_SETUP : []]) {
-    const { code, stdout, stderr } = await sites.sh(PATTERNS + line);
+    const { code, stdout, stderr } = await sites.sh(PATTERNS + line.replace("$INCREMENTAL", incremental));
     if (code !== 0) throw new Error(`${line}: exit code ${code}\n${stderr}${stdout}`);
   }
   await desk.must("virtx remote update b --address 127.0.0.1:9");

@@ -19,6 +19,7 @@ const HARMLESS: readonly string[] = [
   ...["ha enable", "snapshot create", "trash restore", "backup verify", "plan", "storage check"],
   ...["storage iscsi discover", "storage iscsi login", "storage iscsi rescan", "vm import-ova"],
   "backup test",
+  "backup untrack",
   "cluster test",
   "launch",
 ];
@@ -46,6 +47,7 @@ const PASSIVE: readonly string[] = [
     "backup download",
     "backup screenshot",
     "backup files",
+    "snapshot files",
     "event tail",
     "audit",
   ],

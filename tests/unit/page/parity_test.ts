@@ -15,6 +15,7 @@ const NOT_IN_WEB_UI: Exceptions = {
   "it serves the question after Ctrl-C; Cancel ends a batch": "BatchControl",
   "a rolling reboot of the web UI does not wait for its tab": "RollingRebootContinue",
   "it changes nothing, and serves virtx apply": "SecretCompare",
+  "it prepares the use of virsh or qemu-img on a host": "BackupUntrack",
   "only virtx apply locks": "StackLock StackLockRenew StackUnlock",
 };
 

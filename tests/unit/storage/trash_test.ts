@@ -533,6 +533,27 @@ Deno.test("below a file system of its own, the trash lies in that", async () => 
   assert.deepEqual(await trashed(shared), []);
 });
 
+Deno.test("a file in another host's local pool is not taken for missing, and keeps its size", async () => {
+  await using shared = await SharedStorage.create();
+  const storage = shared.storage();
+  const pool = shared.at("/vms/ds/pool");
+  await Deno.mkdir(pool);
+  await using _mount = await Mounted.tmpfs(pool);
+  const path = "/vms/ds/pool/web/os.raw";
+  await make(shared, "old", path);
+  await Deno.truncate(shared.at(path), 2 ** 30);
+  await storage.files.discard(await decide(storage, [path]));
+  const tree = new Tree(shared.at("/vms/ds"), shared.tree.files);
+  const [{ info, bytes } = assert.fail()] = await storage.trash.list();
+  const seenBy = async (host: string) => {
+    const [entry] = await new TrashEntries(tree, storage.pools, host).all();
+    return [entry?.files[0]?.state, entry?.unseenBytes];
+  };
+  await Deno.remove(`${pool}/.virtxd`, { recursive: true });
+  assert.deepEqual(await seenBy(info?.host ?? ""), ["missing", 0]);
+  assert.deepEqual(await seenBy(numberedUuid(7)), ["unseen", bytes]);
+});
+
 Deno.test("where a new disk would not fit, the oldest of what was deleted goes first, and no more than has to", async () => {
   await using shared = await SharedStorage.create();
   await using _mount = await Mounted.tmpfs(shared.at("/vms/ds"), "40m");

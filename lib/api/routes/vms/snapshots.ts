@@ -11,6 +11,7 @@ import {
   SNAPSHOT_DESCRIPTION_MAX,
   type SnapshotOptions,
 } from "../../../model/storage/snapshot.ts";
+import type { Vmdef } from "../../../model/vm.ts";
 import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { flag, int64, text, timestamp } from "../../../wire/fields.ts";
@@ -19,6 +20,7 @@ import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { hasGrant, hasQuota } from "../../pipeline/exchange.ts";
 import { editGuard, IF_MATCH, readIfMatch } from "../../pipeline/if_match.ts";
 import { ETAG, tagged } from "../../pipeline/object_change.ts";
+import { VmdefSchema } from "../../schema/vms.ts";
 import { StartAfterwards, WorkflowPlanSchema } from "../../schema/workflows.ts";
 import type { DiskRouteOptions } from "./disks.ts";
 import type { TrackedRequest } from "../../pipeline/tracking.ts";
@@ -36,8 +38,8 @@ export const ExcludeSchema = z.array(text("The path of a disk")).max(EXTRA_DISKS
 
 const SNAPSHOTS = { name: "snapshots", called: "the VM's snapshots" };
 
-const Name = text("The name of the snapshot").regex(LABEL, LABEL_RULE);
-const Named = z.strictObject({ name: Name });
+export const SnapshotName = text("The name of the snapshot").regex(LABEL, LABEL_RULE);
+const Named = z.strictObject({ name: SnapshotName });
 
 const RevertOptionsSchema = Named.extend({
   stop: flag("Stop a running guest by force first").optional(),
@@ -74,11 +76,14 @@ const Description = text("A free-text description").refine(
   `must be one line of at most ${SNAPSHOT_DESCRIPTION_MAX} characters`,
 );
 
-const SnapshotLabelsSchema = z.strictObject({ name: Name.optional(), description: Description.optional() })
+const SnapshotLabelsSchema = z.strictObject({
+  name: SnapshotName.optional(),
+  description: Description.optional(),
+})
   .openapi("SnapshotLabels");
 
 const SnapshotOptionsSchema = z.strictObject({
-  name: Name,
+  name: SnapshotName,
   description: Description.default(""),
   memory: flag("Also save the guest's memory. The guest is paused while that is written").default(false),
   exclude: ExcludeSchema,
@@ -131,6 +136,23 @@ export function addSnapshotOperations(
       return tagged(list.items.map(labelsOf), list);
     },
   );
+
+  endpoints.add({
+    ...common,
+    id: "SnapshotDefinition",
+    access: "viewer",
+    method: "get",
+    path: "/vms/{uuid}/snapshots/definition",
+    summary: "Get the definition of a VM at a snapshot",
+    description: "It has only the disks that are in the snapshot, with their sizes of that time and their " +
+      "present paths. VmCreate with clone_of and snapshot takes these as sources.",
+    query: Named,
+    answers: { 200: { description: "With the VM's present name and custom fields", schema: VmdefSchema } },
+    failures: [...failures, "not_found"],
+  }, async ({ uuid, query }) => {
+    const read = async (): Promise<Vmdef> => await (await disks.snapshots()).definitionAt(uuid, query.name);
+    return respondJson(200, await endpoints.onStorage(msg`read a snapshot`, read));
+  });
 
   endpoints.add({
     ...changing,

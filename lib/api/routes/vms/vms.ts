@@ -133,6 +133,7 @@ export function addVmOperations(
         ...body.uuid === undefined || body.uuid === restoredFrom(body.vmdef)?.vm
           ? []
           : [fieldIssue("uuid", msg`must be that of the VM whose backup is restored`)],
+        ...body.snapshot !== undefined && !body.clone_of ? [fieldIssue("snapshot", msg`needs clone_of`)] : [],
       ],
       example: VM_CREATE_EXAMPLE,
     },

@@ -19,10 +19,17 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   requireNewName(input.required("name"));
   const cluster = await context.cluster();
   const { uuid } = await findVm(cluster, input.required("vm"));
-  const { def, flaw, host } = await cluster.sizedVm(uuid);
+  const snapshot = input.string("snapshot");
+  const { def: present, flaw, host } = await cluster.sizedVm(uuid);
   if (flaw !== "") {
-    throw new VirtxError("conflict", `Cannot clone VM "${def.name}": its definition is incomplete: ${flaw}`);
+    throw new VirtxError(
+      "conflict",
+      `Cannot clone VM "${present.name}": its definition is incomplete: ${flaw}`,
+    );
   }
+  const def = snapshot === undefined
+    ? present
+    : await cluster.call("GET /vms/{uuid}/snapshots/definition", { uuid, query: { name: snapshot } });
   // Disks and interfaces are removed by the names that they have in the original.
   const { removeDisk, removeNet, ...flags } = await definitionFlags(input, context);
   const kept = definitionFromFlags({ removeDisk, removeNet }, def, def);
@@ -33,5 +40,5 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const copy = cloneDefinition(trusted, input.required("name"), pool);
   const clone = definitionFromFlags(flags, copy, withOwnIdentity(def, def.name));
   const vmdef = withRemovedSettings(clone, def);
-  return await createVm({ vmdef, host, clone_of: uuid }, { context, cluster, input });
+  return await createVm({ vmdef, host, clone_of: uuid, snapshot }, { context, cluster, input });
 }

@@ -10,6 +10,7 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { restoreAsNewVm } from "./restore_new_vm.ts";
+import { reconnectedNets } from "./restored_nets.ts";
 import { restoreInPlace } from "./restore_in_place.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
@@ -73,10 +74,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         `the VM over (virtx vm register ${vm.uuid} --host HOST) and restore again; or make a copy (--name)`,
     );
   }
-  if (input.strings("net").length + input.strings("remove-net").length > 0) {
-    throw new VirtxError("invalid", "A restore in place keeps the VM's NICs; use --name, or virtx vm update");
-  }
-  return await restoreInPlace(restore, vm);
+  const changed = input.strings("net");
+  const removed = input.strings("remove-net");
+  if (changed.length + removed.length === 0) return await restoreInPlace(restore, vm);
+  const nets = reconnectedNets((await cluster.vm(vm.uuid)).def, changed, removed);
+  return await restoreInPlace({ ...restore, choice: { ...choice, nets } }, vm);
 }
 
 /**

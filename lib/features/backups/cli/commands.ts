@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command } from "../../../cli/core/command.ts";
 import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
+import { GUEST_FILE_FLAGS, GUEST_PATH } from "../../../cli/commands/guest_files.ts";
 import { DUPLICATE_NAME } from "../../../cli/commands/vm_definition.ts";
 
 const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
@@ -58,7 +59,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         name: "net",
         value: "<net>",
         repeat: true,
-        summary: "Connect a NIC of the new VM elsewhere: bridge=br1, by position or with from=br0",
+        summary: "Connect a NIC elsewhere: bridge=br1, by position or with from=br0",
       },
       {
         name: "remove-net",
@@ -66,7 +67,10 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Leave out a NIC: MAC address, bridge or network",
       },
-      { name: "isolated", summary: "Isolate it from all networks before it starts, until vm reconnect" },
+      {
+        name: "isolated",
+        summary: "Isolate it from all networks until vm reconnect. A new VM does not need its networks then",
+      },
       DUPLICATE_NAME,
       { name: "start", summary: "Start the new VM" },
       { name: "restart", summary: "In place: power the VM off if it runs, and start it afterwards" },
@@ -144,24 +148,25 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     safety: "harmless",
     summary: "List or fetch single files in a backup",
     description: "The host needs guestfish. It never mounts the guest's file systems itself.",
-    arguments: [OF_VM, {
-      name: "path",
-      summary: "A path in the guest (default: /)",
-      kind: "word",
-      optional: true,
-    }],
+    arguments: [OF_VM, GUEST_PATH],
     flags: [
       { name: "backup", value: "<name>", summary: "The backup name (default: the latest)" },
-      { name: "filesystem", value: "<device>", summary: "Read only this file system, such as /dev/sdb1" },
-      {
-        name: "to",
-        value: "<file>",
-        kind: "file",
-        summary: "Fetch it into a new file, or - for standard output; a directory as tar",
-      },
+      ...GUEST_FILE_FLAGS,
     ],
     examples: [{ command: "virtx backup files web2 /etc/fstab --to fstab", summary: "Fetch one file" }],
     load: () => import("./backup_files.ts"),
+  },
+  {
+    path: ["backup", "untrack"],
+    safety: "harmless",
+    summary: "Remove the dirty bitmaps of backups from the disks of VMs",
+    description: "QEMU cannot revert a file with a bitmap to an internal snapshot, such as one of virsh. " +
+      "The backups stay. The bitmaps of a replication stay until replica delete.\n\n" +
+      "Cost: the next backup is full.",
+    arguments: [VMS],
+    flags: [SELECTOR_FLAG],
+    examples: [{ command: "virtx backup untrack web2", summary: "Before virsh snapshot-revert" }],
+    load: () => import("./backup_untrack.ts"),
   },
   {
     path: ["backup", "update"],
@@ -231,8 +236,9 @@ export const VM_BACKUP_COMMAND: Command = {
     "A backup has the disks at one instant, the definition and the UEFI variables. A guest with an agent " +
     "is frozen for that instant. Use a pool on other hardware than the disks. See virtx backup list and " +
     "virtx backup restore.\n\n" +
-    "Cost: backups of qcow2 files and RBD images are incremental, based on the last one in the " +
-    "pool. Otherwise a full backup is made, and the reason is shown. The guest writes more slowly " +
+    "Cost: backups of a running guest's qcow2 files and RBD images are incremental, based on the last one " +
+    "in the pool. A VM that is off needs --incremental for that. Otherwise a full backup is made, and " +
+    "the reason is shown. The guest writes more slowly " +
     "meanwhile. A backup to another pool is staged in the disk's own.\n\n" +
     "Blocks: snapshots and changes of disks meanwhile. A migration or a drain waits until the " +
     "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
@@ -240,6 +246,7 @@ export const VM_BACKUP_COMMAND: Command = {
   flags: [
     { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: /vms)" },
     { name: "full", summary: "Copy everything" },
+    { name: "incremental", summary: "Copy only the changes, even if the VM is off" },
     { name: "compress", summary: "Compress it with zstd" },
     EXCLUDE_FLAG,
     { name: "deadline", value: "<time>", summary: "How long a migration waits for it (default: 1m)" },

@@ -3,6 +3,7 @@ import type { Cluster } from "../../../client/cluster.ts";
 import type { Directory } from "../../../client/directory.ts";
 import { ifAnswered } from "../../../client/optional.ts";
 import { requestFor } from "../../../client/routes.ts";
+import type { RestoreVerdict } from "../../../model/api.gen.ts";
 import { isInvalid } from "../../../model/error.ts";
 import { fittedToHost, type NewVmChoice, planNewVm } from "../model/restore/new_vm.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
@@ -18,6 +19,8 @@ import { definitionQuery, showVerdict } from "../../../cli/changes/update.ts";
 import { isCompat } from "../../../cli/core/compat.ts";
 import type { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
+import { sanitize } from "../../../cli/output/sanitize.ts";
+import { networkIssue, networkName } from "../model/restore/networks.ts";
 import { reconnectedNets } from "./restored_nets.ts";
 import { planOnHost, type Restore, showCopy, shownIn, showNotes, showSteps } from "./restore_plans.ts";
 
@@ -43,6 +46,7 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   const verdict = await planOnHost(restore, restoring());
   if (verdict === undefined) return await onOlderHost(restore, choice);
   const shown = shownIn(verdict);
+  showNetworkRemedies(restore, verdict);
   if (input.flag("dry-run")) {
     await printDryDefinition(context, verdict.vmdef);
     if (!context.options.quiet) showSteps(context, shown);
@@ -61,6 +65,16 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   });
   await showCopy(restore, verdict.vmdef.name);
   return code;
+}
+
+/** The host's own message is that for any new VM, and does not know the flags of a restore. */
+function showNetworkRemedies({ context }: Restore, verdict: RestoreVerdict): void {
+  const missing = verdict.vmdef.nets.filter((_, position) => networkIssue(verdict, position));
+  for (const name of context.options.quiet ? [] : new Set(missing.map(networkName))) {
+    context.err.line(sanitize(
+      `hint: --net from=${name},bridge=NAME connects the NICs on ${name} elsewhere; --isolated does without them`,
+    ));
+  }
 }
 
 /** Adds the NICs as --net and --remove-net leave them. */

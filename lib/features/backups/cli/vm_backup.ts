@@ -2,7 +2,9 @@
 import { basename } from "node:path/posix";
 import { readAs } from "../../../client/read.ts";
 import { requestFor } from "../../../client/routes.ts";
+import { VirtxError } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
+import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
 import { excludedDisks } from "../../../cli/changes/disk_names.ts";
 import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
@@ -15,13 +17,18 @@ import { durationOf } from "../../../cli/output/units.ts";
 
 /** `vm backup`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
+  if (input.flag("full") && input.flag("incremental")) {
+    throw new VirtxError("invalid", "Use either --full or --incremental");
+  }
   const { cluster, vms } = await selectVms(context, input);
   const [wanted, deadlineMs] = [input.string("pool"), durationOf(input.string("deadline"), "--deadline")];
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
   const options = {
     pool,
     full: input.flag("full"),
-    compress: input.flag("compress") || undefined, // older hosts refuse the field
+    // Older hosts refuse these fields.
+    incremental: input.flag("incremental") || undefined,
+    compress: input.flag("compress") || undefined,
     deadline: deadlineMs && Math.ceil(deadlineMs / 1_000),
   };
   const excluded = new Map<string, readonly string[]>();
@@ -41,7 +48,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
 }
 
 /** "backup 20261226-153000, 12 MiB; data.raw in full: only qcow2 files record their changes". */
-function told({ name, disks }: Backup): string {
+function told(backup: Backup): string {
+  const { name, disks } = backup;
   const reasons = Map.groupBy(disks.filter(({ parent }) => parent === ""), ({ why }) => why);
   const full = [...reasons].map(([why, some]) =>
     `${
@@ -49,5 +57,7 @@ function told({ name, disks }: Backup): string {
     }in full: ${why}`
   );
   const size = amount(disks.reduce((sum, { physical }) => sum + physical, 0));
-  return [`backup ${name}, ${size}`, ...full.length > 0 ? full : ["only the changes"]].join("; ");
+  // The host warns of the disks with skip-backup.
+  const omitted = judgeBackup(backup).omitted.map((path) => `${basename(path)} is left out`);
+  return [`backup ${name}, ${size}`, ...full.length > 0 ? full : ["only the changes"], ...omitted].join("; ");
 }

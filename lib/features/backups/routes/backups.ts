@@ -14,7 +14,7 @@ import {
   TPM_FILES,
 } from "../../../model/storage/backup.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
-import { VirtxError } from "../../../model/error.ts";
+import { fieldIssue, VirtxError } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
@@ -25,9 +25,11 @@ import { flag, hostWish, int32, int64, text, timestamp, Uuid } from "../../../wi
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { TeamView } from "../../../api/privacy/team_view.ts";
+import { GuestFilesSchema, GuestPathQuery, WITH_FILE_RESTORE } from "../../../api/routes/vms/guest_files.ts";
 import { integer } from "../../../api/schema/queries.ts";
 import { VmdefSchema } from "../../../api/schema/vms.ts";
 import { ConsistencySchema, ExcludeSchema } from "../../../api/routes/vms/snapshots.ts";
+import type { BitmapRelease } from "./tracking.ts";
 import type { BackupOwners, BackupQuery } from "../server/listing.ts";
 import type { BackupUseCases, LazyBackups } from "../server/use_cases.ts";
 import type { TeamAccess } from "../../../api/pipeline/operation.ts";
@@ -45,12 +47,6 @@ const WITH_DISK_QUOTA: TeamAccess = {
   needs: "a disk quota that the backup counts towards",
 };
 
-/** It takes an administrator's consent: the appliance that parses the guest's file systems runs as root. */
-const WITH_FILE_RESTORE: TeamAccess = {
-  admits: ({ file_restore }) => file_restore === true,
-  needs: "a scope for which an administrator has allowed file restores",
-};
-
 const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000");
 const DiskQuery = z.strictObject({
   name: Name,
@@ -65,25 +61,7 @@ const TestSchema = z.object({
   screenshot: flag("Whether BackupScreenshot has the guest's last screen"),
 }).openapi("BackupTest");
 
-const FileQuery = z.strictObject({
-  name: Name,
-  path: text("A path in the guest").max(1_024).regex(/^\/[^\0]*$/, "must begin with /, also for Windows"),
-  filesystem: text("The device to mount as /; by default the guest's own mounts").min(1).optional(),
-});
-
-const FilesSchema = z.object({
-  items: z.array(
-    z.object({
-      name: text("Its name in the directory"),
-      type: z.enum(["file", "directory", "link", "other"]).openapi({ description: "What it is" }),
-      bytes: int64("Its size"),
-      modified: timestamp("When it was last written"),
-    }).openapi("GuestFile"),
-  ),
-  filesystems: z.array(
-    z.object({ device: text("Such as /dev/sda1"), type: text("Such as ext4") }).openapi("BackupFilesystem"),
-  ),
-}).openapi("BackupFiles");
+const FileQuery = z.strictObject({ name: Name, ...GuestPathQuery.shape });
 
 const BackupSchema = z.object({
   vm: Uuid,
@@ -135,6 +113,7 @@ const BackupListSchema = z.object({
 const BackupOptionsSchema = z.strictObject({
   pool: text("The path of a file pool").default(SHARED_ROOT),
   full: flag("Copy everything, not only what has changed").default(false),
+  incremental: flag("Copy only what has changed, even if the VM is off").optional(),
   compress: flag("Compress it with zstd").optional(),
   exclude: ExcludeSchema,
   deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
@@ -185,6 +164,7 @@ export function addBackupOperations(
     readonly owners?: Pick<VmOwners, "of" | "ofAll" | "tagsFor"> | undefined;
     /** Whether every host tells the others when a VM's backups change their name. */
     readonly allAnnounceRenames: () => boolean;
+    readonly releasingBitmaps: BitmapRelease;
   },
 ): void {
   const { service, tracking } = o;
@@ -348,9 +328,15 @@ export function addBackupOperations(
     method: "post",
     path: "/vms/{uuid}/backups",
     summary: "Back up a VM",
-    description: "The VM must run or be off. Only what has changed since the last backup in the pool " +
-      "is copied, where that is known. VmRestore and BackupRestore restore it.",
-    body: { schema: BackupOptionsSchema, optional: true, example: { full: true } },
+    description: "The VM must run or be off. If it runs, or with incremental, only what has changed since " +
+      "the last backup in the pool is copied, where that is known. VmRestore and BackupRestore restore it.",
+    body: {
+      schema: BackupOptionsSchema,
+      optional: true,
+      rules: ({ full, incremental }) =>
+        full && incremental ? [fieldIssue("incremental", msg`cannot be combined with full`)] : [],
+      example: { full: true },
+    },
     answers: { 201: { description: "The backup is complete", schema: BackupSchema } },
     at: "vm",
     tracked: true,
@@ -408,14 +394,16 @@ export function addBackupOperations(
     tracked: true,
   }, async (input) => {
     const { uuid, query, ticket } = input;
+    const remove = (backups: BackupUseCases): Promise<void> =>
+      o.releasingBitmaps(input, () => backups.delete(uuid, query.name));
     if (ticket.preference.waitsIfBusy) {
       return await tracking.answer(input, {
-        run: async () => await (await service.backups()).delete(uuid, query.name),
+        run: async () => await remove(await service.backups()),
         needsStorage: true,
         answer: () => respondEmpty(204),
       });
     }
-    await use("delete a backup", (backups) => backups.delete(uuid, query.name));
+    await use("delete a backup", remove);
     return respondEmpty(204);
   });
 
@@ -435,9 +423,12 @@ export function addBackupOperations(
     dryRun: async ({ uuid, query }) => (await service.backups()).fold(uuid, query.name, undefined, DRY_RUN),
   }, (input) =>
     tracking.answer(input, {
-      run: async (uuid, control) => await (await service.backups()).fold(uuid, input.query.name, control),
+      run: (uuid, control) =>
+        o.releasingBitmaps(input, async () =>
+          await (await service.backups()).fold(uuid, input.query.name, control)),
       needsStorage: true,
-      answer: () => respondEmpty(204),
+      answer: () =>
+        respondEmpty(204),
     }));
 
   endpoints.add(
@@ -536,7 +527,7 @@ export function addBackupOperations(
       path: "/vms/{uuid}/backups/files",
       summary: "List the guest's files in a backup of a VM",
       description: "This host needs guestfish. Its appliance boots for each request.",
-      answers: { 200: { description: "The entries of a directory, or one file", schema: FilesSchema } },
+      answers: { 200: { description: "The entries of a directory, or one file", schema: GuestFilesSchema } },
     },
     ({ uuid, query: { name, path, filesystem }, request }) =>
       onStorage(msg`Cannot list the files of backup ${name}`, async () => {

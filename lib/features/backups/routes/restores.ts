@@ -2,6 +2,7 @@
 import type { Inventory, VmEntry } from "../../../cluster/inventory/inventory.ts";
 import { HEADERS } from "../../../http/headers.ts";
 import { respondJson } from "../../../http/respond.ts";
+import { withNics } from "../../../model/definition/without_nics.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
 import { unknownVm } from "../../../model/error_texts.ts";
@@ -126,7 +127,10 @@ export function addRestoreOperations(
       const isSettled = hostHeader(exchange, HEADERS.loop) !== null ||
         principal?.kind === "user" && principal.scope?.hosts !== undefined;
       if (body.host !== undefined || isSettled) return body.host;
-      return await bestHost(validPlan(await sourceOf(uuid, body.backup), body).vmdef);
+      const { vmdef } = validPlan(await sourceOf(uuid, body.backup), body);
+      const host = await bestHost(vmdef);
+      // In isolation, any host will do if none has the VM's networks.
+      return host || !body.isolated ? host : await bestHost(withNics(vmdef, []));
     },
     namedHost: ({ body }) => body.host ?? "",
     data: ({ body }) => ({ backup: body.backup }),

@@ -11,6 +11,7 @@ import { CustomField, DefinitionVerdictSchema, Net, VmdefSchema } from "../../..
 
 const DISKS_MAX = EXTRA_DISKS_MAX + 1;
 const SavedDisk = text("A disk of the backup: its path, name, ID or file name at that time");
+const Nets = z.array(Net).max(NETS_MAX).transform((nets) => nets.map(normaliseNet)).optional();
 
 const COMMON = {
   backup: text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000"),
@@ -20,7 +21,10 @@ const COMMON = {
     .optional(),
   live: flag("Start the VM at once. The operation DiskStream then copies its disks").optional(),
   bandwidth: int32("With live: MiB/s for that copy; 0: unlimited", 1_000_000).optional(),
-  isolated: flag("Isolate the VM from all networks before its guest starts, as VmIsolate does").optional(),
+  isolated: flag(
+    "Isolate the VM from all networks before its guest starts, as VmIsolate does. A new VM does without the " +
+      "NICs whose networks its host lacks",
+  ).optional(),
   original_off: flag("Confirms that the VM no longer runs where a vault has pulled the backup from")
     .optional(),
   plan: text("From the dry run").regex(/^[0-9a-f]{32}$/, "must be that of a dry run").optional(),
@@ -30,6 +34,7 @@ export const RestoreQuerySchema = DefinitionQuerySchema.pick({ dry_run: true });
 
 export const VmRestoreOptionsSchema = z.strictObject({
   ...COMMON,
+  nets: Nets.openapi({ description: "Instead of the NICs that the VM has" }),
   restart: flag("Power a running VM off once all checks have passed, and start it afterwards").optional(),
   pairs: z.array(
     z.strictObject({
@@ -45,7 +50,7 @@ export const BackupRestoreOptionsSchema = z.strictObject({
   host: hostWish("").unwrap().optional().openapi({
     description: "Its host, by default the best one; empty: the one that receives the request",
   }),
-  nets: z.array(Net).max(NETS_MAX).transform((nets) => nets.map(normaliseNet)).optional().openapi({
+  nets: Nets.openapi({
     description: "Instead of the backup's NICs. A copy gets new MAC addresses for those of the backup",
   }),
   custom: z.array(CustomField).max(CUSTOM_FIELDS_MAX).transform((all) => all.map(normaliseField)).optional()

@@ -33,13 +33,12 @@ import { isUuid } from "../../../model/uuid.ts";
 import { allDisks } from "../../../model/vm.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { BackupObjects } from "./objects.ts";
-import { inBackground } from "../../../std/background.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import type { KeyedMutex } from "../../../std/mutex.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { oldestFirst } from "../../../storage/backups/catalog.ts";
-import type { GuestFiles } from "./guestfs/guest_files.ts";
+import type { GuestDrive, GuestFiles } from "../../../storage/guest_files.ts";
 import { toMiB } from "../../../storage/image.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import { storedVmdef } from "../../../storage/stored_vmdef.ts";
@@ -81,6 +80,7 @@ export type BackupsOptions = OriginalOptions & FreezeOptions & {
     Storage,
     | "backups"
     | "disks"
+    | "guestFileSessions"
     | "paths"
     | "pools"
     | "restoreAlerts"
@@ -128,9 +128,6 @@ const Mark = z.object({
 /** How much of a disk one list of extents covers. */
 const WINDOW_BYTES = 16 * 2 ** 30;
 
-/** Each libguestfs appliance can take over a GiB. */
-const BROWSING_MAX = 2;
-
 /** The use cases for backups. */
 export class Backups implements BackupUseCases {
   readonly folds: BackupFolds;
@@ -138,7 +135,6 @@ export class Backups implements BackupUseCases {
   readonly tracking: ChangeTracking;
   readonly #o: BackupsOptions;
   readonly #room: SpaceReservations;
-  #browsing = 0;
 
   constructor(options: BackupsOptions) {
     this.#o = options;
@@ -291,11 +287,7 @@ export class Backups implements BackupUseCases {
     const { store, runs, vms, log } = this.#o;
     const what = vms.what(vm, msg`delete backup ${name} of`);
     runs.requireNoneButStreams(vm, what);
-    await onStorage(msg`Cannot ${what}`, async () => {
-      const backup = await store.find(vm, name);
-      this.tracking.remember(vm, backup.manifest.id);
-      await store.delete(backup, mode);
-    });
+    await onStorage(msg`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }
 
@@ -407,33 +399,17 @@ export class Backups implements BackupUseCases {
     filesystem: string | undefined,
     signal: AbortSignal,
   ): Promise<GuestFiles> {
-    const { store, work } = this.#o, backup = await store.find(vm, name), images: string[] = [];
-    await using opening = new AsyncDisposableStack();
-    opening.use(await store.hold(backup));
+    const { store, storage, work } = this.#o;
+    const backup = await store.find(vm, name);
+    await using held = new AsyncDisposableStack();
+    held.use(await store.hold(backup));
+    const drives: GuestDrive[] = [];
     for (const { path } of backup.manifest.disks) {
-      images.push(...(await store.images(backup, path)).slice(0, 1));
+      const [file] = await store.images(backup, path);
+      if (file !== undefined) drives.push({ file });
     }
-    const guestfs = await import("./guestfs/guest_files.ts");
-    if (this.#browsing >= BROWSING_MAX) {
-      throw new VirtxError("overloaded", msg`this host has ${BROWSING_MAX} backups open already`, {
-        retryAfterS: 10,
-      });
-    }
-    const files = new guestfs.GuestFiles(), stop = alsoAbortedBy(signal, work.closing);
-    this.#browsing++;
-    const held = opening.move();
-    inBackground(files.ended.then(() => this.#browsing--).then(() => held.disposeAsync()));
-    const close = (): void => inBackground(files[Symbol.asyncDispose]());
-    stop.addEventListener("abort", close);
-    try {
-      await files.mount(images, filesystem);
-      return files;
-    } catch (error) {
-      await files[Symbol.asyncDispose]();
-      throw error;
-    } finally {
-      stop.removeEventListener("abort", close);
-    }
+    const sessions = await storage.guestFileSessions();
+    return await sessions.open(drives, filesystem, held, alsoAbortedBy(signal, work.closing));
   }
 
   async readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>> {

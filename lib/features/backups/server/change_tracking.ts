@@ -15,7 +15,6 @@ import {
   type BitmapHolder,
   type DiskBitmaps,
   findBitmaps,
-  latestBackupIds,
   removeBitmaps,
 } from "../../../vm/changes/bitmap_removal.ts";
 import { BACKUP_SNAPSHOT } from "../../../vm/snapshots/native.ts";
@@ -47,9 +46,21 @@ export class ChangeTracking {
     this.#o = options;
   }
 
-  /** Call it when a backup is complete, and before it is deleted. */
+  /** Call it when a backup is complete. */
   remember(vm: string, backup: string): void {
     if (this.#o.monitor.domain(vm)) this.#unstored.getOrInsert(vm, new Set()).add(backup);
+  }
+
+  /** Call it before a backup is deleted, on any host. @returns whether it is the latest in a pool */
+  async expectDeletion(vm: string, name: string): Promise<boolean> {
+    const { store } = this.#o;
+    // The deletion itself reports what is wrong with the storage.
+    const latest = await latestBackups(store, vm).catch(
+      unlessDefect(this.#o.log, "cannot list backups", { vm }),
+    );
+    const deleted = latest?.find((backup) => backup.name === name);
+    if (deleted) this.remember(vm, deleted.id);
+    return deleted !== undefined;
   }
 
   /** Removes the bitmaps of a backup that has failed or been superseded. Needs the VM's lock. */
@@ -77,12 +88,20 @@ export class ChangeTracking {
       await holders.require(vm, VERB, { isDryRun });
       if (isDryRun) return;
       await onStorage(msg`Cannot ${what}`, async () => {
-        const latest = await latestBackupIds(store, vm, (await store.probe()).answering);
+        const latest = idsOf(await latestBackups(store, vm));
         if (keepsNeeded && !await this.#seesAllPools(vm)) return;
         const holder = await this.#holder(vm, latest);
         const needed = keepsNeeded ? latest : [];
         await this.#remove(holder, await this.#unneeded(holder, needed));
         await this.#deleteVolumeSnapshots(holder, needed);
+        // libvirt's refusals pass in silence, since most only say that a disk lacks the bitmap.
+        const [left] = await this.#unneeded({ ...holder, backups: [] }, needed);
+        if (left) {
+          throw new VirtxError(
+            "conflict",
+            msg`QEMU has kept bitmaps in disk "${left.path}"; try again later`,
+          );
+        }
         this.#unstored.set(vm, new Set(needed));
       });
     }, { isDryRun });
@@ -106,7 +125,7 @@ export class ChangeTracking {
     if (![...OFF, Runstate.running].includes(runstate) || !xml.includes("qcow2")) return;
     const holder = await this.#holder(vm, []);
     if ((await this.#unneeded(holder, [])).length === 0 || !await this.#seesAllPools(vm)) return;
-    const unneeded = await this.#unneeded(holder, await latestBackupIds(store, vm, store.pools));
+    const unneeded = await this.#unneeded(holder, idsOf(await latestBackups(store, vm)));
     if (unneeded.length > 0 && !runs.has(vm) && !locks.isLocked(vm)) {
       await this.end(vm, { keepsNeeded: true });
     }
@@ -152,4 +171,18 @@ export class ChangeTracking {
       }
     }
   }
+}
+
+/** A VM's latest backup in each pool that answers. Only those can be built on. */
+async function latestBackups(
+  store: Pick<BackupStore, "history" | "probe">,
+  vm: string,
+): Promise<readonly { readonly id: string; readonly name: string }[]> {
+  const { answering } = await store.probe();
+  const histories = await Promise.all(answering.map((pool) => store.history(vm, pool)));
+  return histories.flatMap((history) => history.at(-1) ?? []);
+}
+
+function idsOf(backups: readonly { readonly id: string }[]): readonly string[] {
+  return backups.map(({ id }) => id);
 }

@@ -7,6 +7,7 @@ import { newNameProblem, validateVmdef } from "../../../model/definition/validat
 import { fieldIssue, safeIssues, VirtxError } from "../../../model/error.ts";
 import { joinedMessages, msg, safe } from "../../../model/message.ts";
 import { type InPlaceChoice, newFileMark, planInPlace } from "../model/restore/in_place.ts";
+import { withoutMissingNetworks } from "../model/restore/networks.ts";
 import { fittedToHost, type NewVmChoice, planNewVm } from "../model/restore/new_vm.ts";
 import {
   type DiskChoice,
@@ -240,9 +241,11 @@ export class Restores {
       ...this.#isolation(request),
       ...name === undefined && { uuid: vm },
     });
+    const verdictOn = (vmdef: Vmdef): Promise<DefinitionVerdict> => this.#o.vms.checkCreate(creating(vmdef));
+    const whole = validPlan(source, request);
     const plan = await fittedToHost(
-      validPlan(source, request),
-      async (vmdef) => (await this.#o.vms.checkCreate(creating(vmdef))).obstacles,
+      request.isolated ? await withoutMissingNetworks(whole, verdictOn) : whole,
+      async (vmdef) => (await verdictOn(vmdef)).obstacles,
     );
     const token = tokenOf("0000", plan.vmdef, name === undefined ? vm : "");
     const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { onStorage } from "../../../posix/storage_error.ts";
 import { PartialBackups } from "./partial_backups.ts";
+import { unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Health } from "../../../diagnostics/health.ts";
 import { readMark } from "../../../domain_xml/marks.ts";
 import { backupRuleOf, intervalOf } from "../../../model/storage/backup.ts";
@@ -10,6 +11,7 @@ import { joined, type MessageLike, msg } from "../../../model/message.ts";
 import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
 import { once } from "../../../std/once.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
+import { findBitmaps } from "../../../vm/changes/bitmap_removal.ts";
 import type { VmHooks } from "../../../vm/interfaces/hooks.ts";
 import type { BackupsOptions } from "./backups.ts";
 import type { DrillsOptions } from "./drills.ts";
@@ -155,6 +157,27 @@ export class BackupService implements LazyBackups {
   /** Looks for missing files in the older backups of the VMs that have just been backed up or verified. */
   async reviewOlderBackups(): Promise<void> {
     if (!this.#o.work.isClosing) await this.#store?.reviewRest();
+  }
+
+  /** Removes the bitmaps that no backup or replica needs from the disks of this host's VMs. */
+  async sweepBitmaps(): Promise<void> {
+    if (this.#store || await this.#hasBitmaps()) await (await this.backups()).tracking.sweep();
+  }
+
+  /** So that a host without backups never loads their code. */
+  async #hasBitmaps(): Promise<boolean> {
+    const { monitor, log } = this.#o;
+    for (const { uuid, xml } of [...monitor.domains()]) {
+      if (!xml?.includes("qcow2")) continue;
+      const holder = { uuid, xml, live: undefined, backups: [] };
+      const found = await onStorage(
+        msg`Cannot read its bitmaps`,
+        () => findBitmaps(this.#o, holder, () => true),
+      )
+        .catch(unlessDefect(log, "cannot read the bitmaps of a VM", { vm: uuid }));
+      if (found?.length) return true;
+    }
+    return false;
   }
 
   /** Ends the guests of restore drills that a crash has left. */

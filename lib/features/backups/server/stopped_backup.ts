@@ -85,6 +85,8 @@ async function planDisk(o: Options, plan: GuestBackupPlan, whole: StoppedDisk): 
   const { path, content } = whole;
   const oldFile = await paths.firstOfVersion2(bitmapFiles(plan.live, path));
   if (oldFile) return { ...whole, tracked: undefined, why: version2Advice(oldFile) };
+  // Programs copy the files of such a backup elsewhere, and expect them to stand alone.
+  if (!plan.full && !plan.incremental && !plan.isScheduled) return { ...whole, why: "the VM is off" };
   if (inNetworkPool(path)) {
     const base = await volumeBase(o, plan, path, content.bytes);
     return { ...whole, ...base, mib: base.parent ? 0 : whole.mib };

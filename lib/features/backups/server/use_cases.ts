@@ -4,13 +4,13 @@ import type { Mode } from "../../../model/dry_run.ts";
 import type { BackedUpDisk, Backup, BackupLabels, BackupOptions } from "../../../model/storage/backup.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { ChangeTracking } from "./change_tracking.ts";
-import type { GuestFiles } from "./guestfs/guest_files.ts";
+import type { GuestFiles } from "../../../storage/guest_files.ts";
 import type { BackupOwners, BackupPage, BackupQuery } from "./listing.ts";
 
 /** Backups. Only {@link take} needs the VM's host. */
 export interface BackupUseCases {
   /** It needs the VM's host, too. */
-  readonly tracking: Pick<ChangeTracking, "end">;
+  readonly tracking: Pick<ChangeTracking, "end" | "expectDeletion">;
   /** Those of one VM, or of all, also of VMs that are deleted. The oldest first. */
   list(vm?: BackupOwners): Promise<readonly Backup[]>;
   /** Some of them. */

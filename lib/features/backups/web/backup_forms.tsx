@@ -15,7 +15,9 @@ import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
 import { isOff, readVm } from "../../../page/actions/definitions.ts";
 import { type LiveChoice, restoringAsNew, restoringInPlace } from "./restores.ts";
 import { countIn } from "../../../page/objects/values.ts";
-import { useReconnection } from "../../../page/parts/reconnection.ts";
+import { useNetworkMapping } from "./network_mapping.ts";
+import type { Values } from "../../../page/parts/form_field.tsx";
+import type { Vmdef } from "../../../model/vm.ts";
 import { Note } from "../../../page/parts/basics.tsx";
 import { dateText } from "../../../page/parts/dates.ts";
 import { callsInTurn } from "../../../page/parts/in_turn.ts";
@@ -60,62 +62,78 @@ export async function restore(backup: Backup): Promise<void> {
   if (!cluster.vms.has(backup.vm)) return showDialog(() => <NewVmForm backup={backup} isCopy={false} />);
   const { def } = await readVm(backup.vm);
   if (def.deletion_protection) return showDialog(() => <NewVmForm backup={backup} isCopy isProtected />);
+  showDialog(() => <InPlaceForm backup={backup} def={def} />);
+}
+
+function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: Vmdef }): JSX.Element {
   const uncertain = uncertainDisks(def, backup);
-  showForm<Record<string, string | boolean>, unknown>({
-    title: `Restore ${def.name} in place?`,
-    action: "Restore",
-    confirmWith: def.name,
-    initial: {
-      ...Object.fromEntries(uncertain.map(({ saved }) => [saved, ""])),
-      ...NOT_LIVE,
-      restart: !isOff(backup.vm),
-    },
-    fields: ({ live }) => [
-      ...uncertain.map(({ saved, candidates }) => ({
-        key: saved,
-        label: `The backup of ${fileName(saved)} replaces`,
-        isRequired: true,
-        options: [["", "Choose a disk"], ...candidates.map((path) => [path, path] as const), [
-          NO_DISK,
-          "None: add it",
-        ]] as const,
-      })),
-      { key: "restart", label: "Power it off if it runs, and start it afterwards" },
-      LIVE_FIELD,
-      live === true && BANDWIDTH_FIELD,
-    ],
-    plan: ({ live, bandwidth, restart, ...values }) => {
-      const how = livePlan(live === true, String(bandwidth));
-      const chosen = Object.entries(values);
-      const pairs = chosen.map(([saved, present]) => ({
-        saved,
-        present: present === NO_DISK ? "" : String(present),
-      }));
-      return {
-        call: restoringInPlace(backup, pairs, {
-          ...how.body,
-          ...restart === true && { restart },
-          ...backup.pulled && { original_off: true },
-        }),
-        words: [
-          "backup",
-          "restore",
-          vmWord(backup),
-          backup.name,
-          ...chosen.flatMap((pair) => ["--pair", pair.join("=")]),
-          ...how.words,
-          ...flags({ restart }),
-        ],
-        effects: [
-          `Its disks go back to ${timeOf(backup)}. ${restart ? "It is restarted" : "It must be off"}.`,
-          backup.pulled && `${capitalised(originalWarning(backup.pulled.source))}.`,
-          "The replaced disks are deleted, into the trash if that is enabled. Its CPUs, memory and NICs stay.",
-          ...how.effects,
-        ],
-        done: `${def.name} was restored.`,
-      };
-    },
-  });
+  const mapping = useNetworkMapping(def, cluster.vms.get(backup.vm)?.host);
+  const [wasRunning] = useState(() => !isOff(backup.vm));
+  return (
+    <FormDialog<Values, unknown>
+      title={`Restore ${def.name} in place?`}
+      action="Restore"
+      confirmWith={def.name}
+      initial={{
+        ...Object.fromEntries(uncertain.map(({ saved }) => [saved, ""])),
+        // The VM has its NICs already, so a team needs no grant to keep them.
+        ...Object.fromEntries(Object.entries(mapping.initial).map(([key, value]) => [key, value && ""])),
+        ...NOT_LIVE,
+        restart: wasRunning,
+      }}
+      fields={({ live }) => [
+        ...uncertain.map(({ saved, candidates }) => ({
+          key: saved,
+          label: `The backup of ${fileName(saved)} replaces`,
+          isRequired: true,
+          options: [["", "Choose a disk"], ...candidates.map((path) => [path, path] as const), [
+            NO_DISK,
+            "None: add it",
+          ]] as const,
+        })),
+        { key: "restart", label: "Power it off if it runs, and start it afterwards" },
+        LIVE_FIELD,
+        live === true && BANDWIDTH_FIELD,
+        ...mapping.fields(false).map((field) => ({ ...field, isAdvanced: true })),
+      ]}
+      plan={(values) => {
+        const restart = values.restart === true;
+        const how = livePlan(values.live === true, String(values.bandwidth));
+        const chosen = uncertain.map(({ saved }) => [saved, String(values[saved])] as const);
+        const pairs = chosen.map(([saved, present]) => ({
+          saved,
+          present: present === NO_DISK ? "" : present,
+        }));
+        const { nets, words } = mapping.plan(values);
+        return {
+          call: restoringInPlace(backup, pairs, {
+            ...how.body,
+            ...restart && { restart },
+            ...nets && { nets },
+            ...backup.pulled && { original_off: true },
+          }),
+          words: [
+            "backup",
+            "restore",
+            vmWord(backup),
+            backup.name,
+            ...chosen.flatMap((pair) => ["--pair", pair.join("=")]),
+            ...words,
+            ...how.words,
+            ...flags({ restart }),
+          ],
+          effects: [
+            `Its disks go back to ${timeOf(backup)}. ${restart ? "It is restarted" : "It must be off"}.`,
+            backup.pulled && `${capitalised(originalWarning(backup.pulled.source))}.`,
+            "The replaced disks are deleted, into the trash if that is enabled. " +
+            (nets ? "Its CPUs and memory stay." : "Its CPUs, memory and NICs stay."),
+            ...how.effects,
+          ],
+          done: `${def.name} was restored.`,
+        };
+      }}
+    />
+  );
 }
 
 export function restoreAsNew(backup: Backup): void {
@@ -136,6 +154,11 @@ function copyName(original: string): string {
   }
 }
 
+type NewVmValues =
+  & Values
+  & Readonly<Record<"name" | "pool" | "host" | "bandwidth", string>>
+  & Readonly<Record<"start" | "isolated" | "live", boolean>>;
+
 function NewVmForm(
   { backup, isCopy, isProtected, isIsolated = false }: {
     readonly backup: Backup;
@@ -146,10 +169,10 @@ function NewVmForm(
 ): JSX.Element {
   const pools = usePoolChoices(anyHost(), "copy"), old = vmNameOf(backup);
   const [suggested] = useState(() => isIsolated ? copyName(old) : "");
-  const reconnection = useReconnection(backup.vmdef);
+  const mapping = useNetworkMapping(backup.vmdef, cluster.vms.get(backup.vm)?.host ?? anyHost());
   const source = isCopy ? undefined : backup.pulled?.source;
   return (
-    <FormDialog
+    <FormDialog<NewVmValues, unknown>
       title={isCopy
         ? `Restore ${old} as a new VM`
         : source
@@ -158,21 +181,21 @@ function NewVmForm(
       confirmWith={source && old}
       action="Restore"
       initial={{
+        ...mapping.initial,
         name: suggested,
         pool: "",
         host: "",
-        net: reconnection.initial,
         start: isIsolated,
         isolated: isIsolated,
         ...NOT_LIVE,
       }}
-      fields={({ live }) => [
+      fields={({ live, isolated }) => [
         isCopy
           ? { key: "name", label: "Name of the new VM", isRequired: true }
           : { key: "name", label: "New name", hint: "If another VM has its name by now." },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
         { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
-        reconnection.field,
+        ...mapping.fields(isolated),
         { key: "isolated", label: "Isolate it from all networks" },
         LIVE_FIELD,
         live ? BANDWIDTH_FIELD : { key: "start", label: "Start it afterwards" },
@@ -180,7 +203,7 @@ function NewVmForm(
       plan={({ pool, host, start, isolated, ...values }) => {
         const how = livePlan(values.live, values.bandwidth);
         const name = values.name || undefined;
-        const { nets, words } = reconnection.plan(values.net);
+        const { nets, words } = mapping.plan(values);
         const restored = name ?? backup.vmdef.name;
         return {
           call: restoringAsNew(backup, {

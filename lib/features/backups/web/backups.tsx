@@ -24,7 +24,7 @@ import { Tile } from "../../../page/parts/tile.tsx";
 import { STORED_MS } from "../../../page/screens/vm_tiles.tsx";
 import { isUuid } from "../../../model/uuid.ts";
 import { originOf } from "../client/vault_texts.ts";
-import { browse } from "./backup_files.tsx";
+import { browseFiles } from "../../../page/parts/file_browser.tsx";
 import {
   keep,
   remove,
@@ -80,7 +80,13 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
         isMinor: !isSuspect,
         run: () => restoreInIsolation(backup),
       },
-      { label: "Files", may: mayBrowse, isMinor: true, run: () => browse(backup) },
+      {
+        label: "Files",
+        may: mayBrowse,
+        isMinor: true,
+        run: () =>
+          browseFiles({ uuid: backup.vm, vmName: vmNameOf(backup), kind: "backup", name: backup.name }),
+      },
       {
         label: backup.protected ? "Edit protection" : "Keep",
         may: "admin",

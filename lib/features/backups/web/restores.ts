@@ -15,9 +15,8 @@ import { type Call, call, type PlannedCall, type Preview } from "../../../page/l
 import { carryOut, until } from "../../../page/live/changes.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { advise, creating, readVm, updating } from "../../../page/actions/definitions.ts";
-import type { Net } from "../../../model/vm.ts";
 
-export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth" | "original_off">;
+export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth" | "original_off" | "nets">;
 
 export function restoringInPlace(
   backup: Backup,
@@ -36,7 +35,7 @@ export function restoringInPlace(
         return { ...shownIn(verdict), send };
       }
       const read = await readVm(uuid, signal);
-      const plan = planInPlace(read.def, await sourceOf(backup), { pairs });
+      const plan = planInPlace(read.def, await sourceOf(backup), { pairs, nets: how.nets });
       return await previewOf(plan, backup, updating(read, plan.vmdef, true), signal);
     },
   };
@@ -51,7 +50,6 @@ export function restoringAsNew(
     readonly host: string | undefined;
     readonly start: boolean;
     readonly isolated?: true;
-    readonly nets: readonly Net[] | undefined;
   },
 ): PlannedCall {
   const { vm: uuid } = backup;

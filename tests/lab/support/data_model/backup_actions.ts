@@ -117,7 +117,9 @@ export async function backUp(world: World, vm: ModelVm): Promise<ModelBackup> {
   const paths = await world.paths(vm);
   const isPartial = paths.length > 1 && !hasLastingDisk(vm) && world.chance(0.2);
   const count = paths.length - Number(isPartial);
-  await world.runWorkflow(`vm backup ${vm.name}${isPartial ? ` --exclude ${paths.at(-1)}` : ""}`);
+  await world.runWorkflow(
+    `vm backup ${vm.name} --incremental${isPartial ? ` --exclude ${paths.at(-1)}` : ""}`,
+  );
   const isKnown = (name: string) =>
     world.model.backups.some((one) => one.vm === vm.uuid && one.name === name);
   const made = (await world.backups()).find((one) => one.vm === vm.uuid && !isKnown(one.name));

@@ -20,7 +20,7 @@ ln -s /srv/big os/link
 (cd data/many && touch $(seq 1000 1999))
 for disk in os data; do mke2fs -q -t ext4 -L $disk -d $disk ds/$disk.raw 32M; done`;
 
-Deno.test("single files of a backup", async (t) => {
+Deno.test("single files of a backup or a snapshot", async (t) => {
   const env = await guestfsEnvironment();
   await using root = await daemonStorage({ forExecutable: true });
   await using daemon = DaemonProcess.spawn(root, [], env, EXECUTABLE);
@@ -59,6 +59,25 @@ Deno.test("single files of a backup", async (t) => {
     await run("sh", "-ec", `cd ${root.path}; mkdir out; tar -xf many.tar -C out; diff -r out data/many`);
   });
 
+  await t.step("a file is fetched from a snapshot, although the VM has lost it since", async () => {
+    await must("snapshot create web before");
+    const [layer] = [...Deno.readDirSync(root.at("ds"))].filter(({ name }) => name.startsWith("data.layer-"));
+    const node = {
+      driver: "qcow2",
+      backing: null,
+      file: { driver: "file", filename: root.at(`ds/${layer?.name}`) },
+    };
+    await run("qemu-io", "-c", "write -P 9 0 32M", `json:${JSON.stringify(node)}`);
+    await must("snapshot create web after");
+    await must(`snapshot files web before /link --to ${root.at("earlier")}`);
+    await run("cmp", root.at("earlier"), root.at("data/big"));
+    const json = await must("snapshot files web after / -o json");
+    checkScene("snapshot files", json);
+    assert.deepEqual(JSON.parse(json).map(({ name = "" }) => name).slice(0, 2), ["bin", "etc"]);
+    // No reader is left.
+    for (const name of ["before", "after"]) await must(`snapshot delete web ${name} --yes`);
+  });
+
   await t.step("a file is fetched from the increment of a disk that has grown", async () => {
     await run("sh", "-ec", `cd ${root.path}; qemu-img convert -O qcow2 ds/os.raw ds/grown.qcow2`);
     await must("vm create --name grown --memory 64MiB --disk path=/vms/ds/grown.qcow2");
@@ -71,7 +90,7 @@ Deno.test("single files of a backup", async (t) => {
       `cd ${root.path}; head -c 40M /dev/urandom > os/large
       mke2fs -q -t ext4 -d os larger.raw 64M; qemu-img convert -n -O qcow2 larger.raw ds/grown.qcow2`,
     );
-    await must("vm backup grown");
+    await must("vm backup grown --incremental");
     assert.notEqual(JSON.parse(await must("backup list grown -o json")).at(-1).disks[0].parent, "");
     await must(`backup files grown /large --filesystem /dev/sda --to ${root.at("large")}`);
     await run("cmp", root.at("large"), root.at("os/large"));

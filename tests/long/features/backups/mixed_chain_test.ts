@@ -21,7 +21,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
   const requireSaved = (name: string) =>
     vm.requireFiles([0, 1].map((n) => `${root}/${name}/disk${n}.qcow2`), moments.get(name) ?? [], name);
   /** Returns why each disk was copied in full. */
-  const backUp = async (flags = ""): Promise<string> => {
+  const backUp = async (flags = "--incremental"): Promise<string> => {
     await vm.must(`vm backup ${flags}`);
     const { name = "", disks = [] } = (await vm.backups()).at(-1) ?? {};
     moments.set(name, vm.content);
@@ -51,7 +51,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
     await vm.grow(0);
     await start();
     await vm.write();
-    assert.equal(await backUp("--compress"), "|");
+    assert.equal(await backUp("--compress --incremental"), "|");
     await vm.grow(1);
     await vm.write();
     await vm.must("snapshot create a");
@@ -62,7 +62,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
     await vm.grow(0);
     await vm.write();
     await stop();
-    assert.equal(await backUp("--compress"), "|");
+    assert.equal(await backUp("--compress --incremental"), "|");
     await start();
     await vm.write();
     await vm.must("snapshot delete b --yes");
@@ -80,7 +80,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
     await cluster.startDaemon(1, { executable });
     await start();
     await vm.write();
-    assert.equal(await backUp(), "|");
+    assert.equal(await backUp(""), "|"); // it knows no --incremental
     const names = [...moments.keys()];
     for (const name of [names[2], names[0], names[3]]) {
       await vm.must(`backup delete ${name} --fold --yes`);
@@ -102,7 +102,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
   await step("a kill or a start during the backup of the stopped VM leaves the chain whole", async () => {
     for (const point of ["begun", "copied"]) {
       await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: `backup.${point}` } });
-      await vm.must("vm backup --no-wait");
+      await vm.must("vm backup --incremental --no-wait");
       await cluster.daemon(1).says("halted at a fault point");
       if (point === "begun") {
         await vm.desk.must(`virsh start ${vm.uuid}`);

@@ -87,6 +87,56 @@ Deno.test("an administrator backs up, restores and reverts in a browser", async 
     assert.deepEqual((await lab.vm("wiki")).def.memory, memory);
   });
 
+  await ui.job("elsewhere: a snapshot is cloned", await tabOf("wiki", "snapshots"), async () => {
+    await cli.must("virtx vm update wiki --memory 96MiB");
+    await ui.look("snapshot-rows");
+    assert.ok(
+      (await ui.does("Clone small", { "Name of the clone": "old" }, "snapshot-clone")).includes("--snapshot"),
+    );
+    const { def } = await lab.vm("old");
+    assert.deepEqual(def.memory, memory);
+    await cli.must(`qemu-io -c 'read -P 7 0 1M' ${def.osdisk.path}`);
+  });
+
+  await cli.must(`set -e; virtx network create lan --subnet 198.51.100.0/24
+    virtx vm create --name crm --cpu-model maximum --memory 64MiB --disk 1MiB --net lan --net bridge=br0`);
+  const crm = await lab.vm("crm");
+  const backupsOfCrm = await tabOf("crm", "backups");
+  await ui.job("elsewhere: a stopped VM gets an increment if asked", backupsOfCrm, async () => {
+    await ui.does("Back up now");
+    assert.ok(
+      (await ui.does("Back up now", { "Incremental backup": true }, "backup-stopped")).includes(
+        "--incremental",
+      ),
+    );
+    const [first, second] = (await lab.api("GET /vms/{uuid}/backups", { uuid: crm.uuid })).items;
+    assert.equal(second?.disks[0]?.parent, first?.name);
+    await cli.must(`virtx backup delete crm ${first?.name} --fold --yes`);
+  });
+
+  await ui.job("elsewhere: a restore in place moves a NIC", backupsOfCrm, async () => {
+    await ui.press(/^Restore crm/);
+    await ui.submit({ "Network for “lan”": "bridge=br0" }, "restore-in-place");
+    assert.deepEqual(
+      (await lab.vm("crm")).def.nets.map(({ name, mac }) => [name, mac]),
+      crm.def.nets.map(({ mac }) => ["br0", mac]),
+    );
+    await cli.must("virtx network delete lan --yes");
+  });
+
+  await ui.job("elsewhere: a copy needs no network in isolation, or gets another", backupsOfCrm, async () => {
+    await ui.press(/^Restore in isolation/);
+    await sees(dialog, /NIC on lan is left out/);
+    await ui.submit({}, "restore-isolated");
+    await requireRunning("crm-restored");
+    await ui.press(/^Restore as new/);
+    await ui.fill({ "Name of the new VM": "crm2" });
+    await sees(dialog, /no managed network "lan"/);
+    await ui.look("restore-missing");
+    await ui.submit({ "Network for “lan”": "bridge=br0", "Network for “br0”": "none" }, "restore-mapped");
+    assert.deepEqual((await lab.vm("crm2")).def.nets.map(({ name }) => name), ["br0"]);
+  });
+
   await ui.job("a move to Ceph drops snapshots only if asked", await tabOf("mail", "disks"), async () => {
     const { url, key } = (await Ceph.ofLab(lab.cluster.lab.lab.record)).login;
     await cli.must(`virtx storage add '${url}' <<< '${key}' && virtx snapshot create mail monday`);

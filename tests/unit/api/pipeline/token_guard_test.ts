@@ -257,6 +257,14 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
     const probes = new Map<string, readonly unknown[]>([
       ["clone_of", [live, gone].map((clone_of) => ({ ...changed({}), clone_of }))],
       [
+        "snapshot",
+        [live, gone].map((clone_of) => ({
+          ...changed({ osdisk: ofDisks.source?.[1] ?? assert.fail() }),
+          clone_of,
+          snapshot: "first",
+        })),
+      ],
+      [
         "uuid",
         [...backups.keys()].map((uuid, at) => ({
           ...changed({ osdisk: ofDisks.backup?.[at] ?? assert.fail() }),

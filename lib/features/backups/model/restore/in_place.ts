@@ -11,6 +11,8 @@ import {
   provisioningAt,
 } from "../../../../model/definition/new_paths.ts";
 import { type DiskPairing, pairDisks } from "../../../../model/definition/saved_disks.ts";
+import { withRemovedSettings } from "../../../../model/definition/settings.ts";
+import { withNics } from "../../../../model/definition/without_nics.ts";
 import { Firmware } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
@@ -119,8 +121,9 @@ export function planInPlace(
     ...base === def ? [] : ["the VM gets the firmware that it had at the time of the backup"],
     ...keepsFirmware ? ["the UEFI variables and TPM state stay, because not all disks are restored"] : [],
   ];
+  const connected = choice.nets ? withRemovedSettings(withNics(base, choice.nets), base) : base;
   return {
-    vmdef: withNeededLimits({ ...base, genid: def.genid && "auto", osdisk, disks: others }, def),
+    vmdef: withNeededLimits({ ...connected, genid: def.genid && "auto", osdisk, disks: others }, def),
     notes,
   };
 }

@@ -10,6 +10,7 @@ import {
   withNewFiles,
   withOwnIdentity,
 } from "../../../../model/definition/second_vm.ts";
+import { withNics } from "../../../../model/definition/without_nics.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
 import { judgeBackup } from "../../../../model/storage/backup_verdict.ts";
 import { type CustomField, isWritten, namedDisks, type Net, type Vmdef } from "../../../../model/vm.ts";
@@ -28,8 +29,6 @@ import { quoteIfNeeded } from "../../../../std/quote.ts";
 export interface NewVmChoice extends DiskChoice {
   /** Makes it a copy. Without it, the deleted VM gets its name and its addresses back. */
   readonly name?: string | undefined;
-  /** Instead of the NICs in the backup. A copy gets new addresses for those that have the backup's. */
-  readonly nets?: readonly Net[] | undefined;
   /** Added to those in the backup, or in their place. */
   readonly custom?: readonly CustomField[] | undefined;
 }
@@ -37,8 +36,9 @@ export interface NewVmChoice extends DiskChoice {
 /** A VM with the disks of a backup, without what only virsh can give a VM. @throws VirtxError invalid */
 export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): RestorePlan {
   const { backup } = source;
-  const { vmdef } = backup;
-  const { name, nets = vmdef.nets, custom: added = [] } = choice;
+  const { name, custom: added = [] } = choice;
+  const vmdef = choice.nets ? withNics(backup.vmdef, choice.nets) : backup.vmdef;
+  const { nets } = vmdef;
   const excluded = excludedPaths(backup, choice);
   const disks = disksOfThen(backup).filter(({ path }) => !excluded.includes(path)).flatMap((disk) => {
     const saved = backup.disks.find(({ path }) => path === disk.path);
@@ -62,7 +62,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     vmdef: withNeededLimits({
       ...whole.def,
       nets: nets.filter((net) => !isKeptNet(net)).map((net) =>
-        name === undefined ? net : forCopy(net, vmdef.nets)
+        name === undefined ? net : forCopy(net, backup.vmdef.nets)
       ),
       custom,
     }),
@@ -76,7 +76,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
       ...nets.filter(isKeptNet).map(({ name }) =>
         `the NIC on ${name} is left out; --net connects it elsewhere`
       ),
-      ...name === undefined ? [] : copyNotes(vmdef, { ...own, custom }),
+      ...name === undefined ? [] : copyNotes(backup.vmdef, { ...own, custom }),
     ],
   };
 }

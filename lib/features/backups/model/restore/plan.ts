@@ -11,7 +11,7 @@ import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../
 import { VirtxError } from "../../../../model/error.ts";
 import { type Backup, parseBackupId } from "../../../../model/storage/backup.ts";
 import { judgeBackup, partialText } from "../../../../model/storage/backup_verdict.ts";
-import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
+import { allDisks, type Disk, isWritten, type Net, type Vmdef } from "../../../../model/vm.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
 /** The backup to restore, and all backups of its VM if it is partial. */
@@ -30,6 +30,8 @@ export interface DiskChoice {
   /** The VM starts on overlays, which are filled at up to `bandwidth` MiB/s. */
   readonly live?: boolean | undefined;
   readonly bandwidth?: number | undefined;
+  /** Instead of the NICs that it would have. A copy gets new addresses for those that have the backup's. */
+  readonly nets?: readonly Net[] | undefined;
   /** The VM is isolated from all networks. Its definition does not show that. */
   readonly isolated?: boolean | undefined;
   /** A VM only comes back from a vault as itself if the user vouches for this. */

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { markChange } from "../../../../../lib/domain_xml/marks.ts";
+import { runInProcess } from "../../../../support/cli_in_process.ts";
+import { DaemonProcess, daemonStorage } from "../../../../support/daemon_process.ts";
 import { run } from "../../../../support/run.ts";
 import { DISK, stoppedSite } from "./stopped_site.ts";
 
@@ -68,4 +70,56 @@ Deno.test("the end of tracking removes the bitmaps from all layers, and keeps th
   assert.deepEqual(await site.bitmapCounts(), [0, 0]);
   assert.equal(await site.host.storage.contents.stamp(DISK), stamp);
   assert.match(await site.backUp(), /is lost/);
+});
+
+Deno.test("bitmaps leave a file", async (t) => {
+  await using root = await daemonStorage();
+  await using daemon = DaemonProcess.spawn(root);
+  const server = await daemon.ready();
+  const must = async (line: string) => {
+    const { code, stdout, stderr } = await runInProcess(`${line} --server ${server}`);
+    assert.equal(code, 0, `${line}: ${stderr}`);
+    return stdout;
+  };
+  const counts = (...disks: readonly number[]) =>
+    Array.fromAsync(disks, async (disk) => (await bitmapsIn(root.at(`ds/db/disk${disk}.qcow2`))).length);
+  const disks = ["size=1MiB", "size=1MiB,name=kept,keep=yes", "size=1MiB", "size=1MiB"];
+  await must(`vm create --name db --memory 64MiB --disk ${disks.join(" --disk ")}`);
+
+  await t.step("with the last backup", async () => {
+    for (const flag of ["--full", "--incremental"]) await must(`vm backup db ${flag}`);
+    assert.deepEqual(await counts(0, 1, 2, 3), [1, 1, 1, 1]);
+    const [first] = JSON.parse(await must("backup list db -o json"));
+    await must(`backup delete db ${first.name} --fold --yes`);
+    assert.deepEqual(await counts(0, 1, 2, 3), [1, 1, 1, 1]);
+    await must("backup delete db --all --yes");
+    assert.deepEqual(await counts(0, 1, 2, 3), [0, 0, 0, 0]);
+  });
+
+  await t.step("by backup untrack", async () => {
+    await must("vm backup db");
+    await must("backup untrack db");
+    assert.deepEqual(await counts(0, 1, 2, 3), [0, 0, 0, 0]);
+  });
+
+  await t.step("that is detached, or returns from the trash without its VM", async () => {
+    await must("vm backup db");
+    await must("vm update db --remove-disk disk3.qcow2 --yes");
+    await must("vm update db --remove-disk disk2.qcow2 --storage --yes");
+    const [{ id }] = JSON.parse(await must("trash list -o json"));
+    await must(`trash restore ${id}`);
+    assert.deepEqual(await counts(0, 1, 2, 3), [1, 1, 0, 0]);
+  });
+
+  await t.step("that is kept when its VM is deleted, but not one that returns with it", async () => {
+    await must("vm delete db --storage --yes");
+    assert.deepEqual(await counts(1), [0]);
+    await must("trash restore db");
+    assert.match(await must("vm backup db --incremental"), /; disk1.qcow2 in full: [^;]*$/);
+  });
+
+  await t.step("whose VM is deleted without its storage", async () => {
+    await must("vm delete db --yes");
+    assert.deepEqual(await counts(0, 1), [0, 0]);
+  });
 });

@@ -225,3 +225,15 @@ Deno.test("a stopped VM's backups can be deleted in any order, as when each was 
   await backups.delete(vm, third);
   assert.deepEqual([...await store.vms(["/vms"])], []);
 });
+
+Deno.test("a plain backup of a stopped VM stands alone, and an increment can build on it", async () => {
+  await using site = await stoppedSite();
+  for (const byte of [1, 2]) {
+    await site.fill(byte, byte * 512, 512);
+    assert.equal(await site.backUp({ incremental: undefined }), "the VM is off");
+  }
+  const latest = await site.store.find(site.vm, [...site.expected.keys()].at(-1) ?? "");
+  assert.doesNotMatch(await run("qemu-img", "info", site.store.file(latest, "disk0.qcow2")), /backing/);
+  await site.fill(3, MIB, 512);
+  assert.equal(await site.backUp(), "");
+});

@@ -1,54 +1,64 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { useState } from "preact/hooks";
-import { amount } from "../../../cli/output/human.ts";
-import { requestFor } from "../../../client/routes.ts";
-import type { Backup, GuestFile } from "../../../model/api.gen.ts";
-import { useJson } from "../../../page/live/answers.ts";
-import { cluster } from "../../../page/live/store.ts";
-import { dateText } from "../../../page/objects/common.tsx";
-import { FoldedCommand, vmWords } from "../../../page/parts/command_line.tsx";
-import { Dialog } from "../../../page/parts/dialog.tsx";
-import { flags } from "../../../page/parts/flags.ts";
-import { Field, Form } from "../../../page/parts/forms.tsx";
-import { List } from "../../../page/parts/list.tsx";
-import { closeDialog, showDialog } from "../../../page/parts/overlays.tsx";
-import { vmNameOf } from "./backup_forms.tsx";
+import { amount } from "../../cli/output/human.ts";
+import { GUEST_FILE_ROUTES } from "../../client/guest_files.ts";
+import { requestFor } from "../../client/routes.ts";
+import type { GuestFile } from "../../model/api.gen.ts";
+import { useJson } from "../live/answers.ts";
+import { cluster } from "../live/store.ts";
+import { FoldedCommand, vmWords } from "./command_line.tsx";
+import { dateText } from "./dates.ts";
+import { Dialog } from "./dialog.tsx";
+import { flags } from "./flags.ts";
+import { Field, Form } from "./forms.tsx";
+import { List } from "./list.tsx";
+import { closeDialog, showDialog } from "./overlays.tsx";
 
 const MIB = 2 ** 20;
 
-/** A directory in a backup. Its path ends with a slash, so that no file is taken for one. */
+/** A backup or a snapshot. The VM of a backup may be deleted. */
+interface FileSource {
+  readonly uuid: string;
+  readonly vmName: string;
+  readonly kind: "backup" | "snapshot";
+  readonly name: string;
+}
+
+/** A directory of the guest. Its path ends with a slash, so that no file is taken for one. */
 interface Place {
   readonly path: string;
   /** Empty for the guest's own mounts. */
   readonly filesystem: string;
 }
 
-/** Lets the user walk through the guest's directories in a backup, and download from them. */
-export function browse(backup: Backup): void {
-  showDialog(() => <FileBrowser backup={backup} />);
+/** Lets the user walk through the guest's directories, and download from them. */
+export function browseFiles(source: FileSource): void {
+  showDialog(() => <FileBrowser {...source} />);
 }
 
-function FileBrowser({ backup }: { readonly backup: Backup }): JSX.Element {
+function FileBrowser({ uuid, vmName, kind, name }: FileSource): JSX.Element {
+  const routes = GUEST_FILE_ROUTES[kind];
   const [place, setPlace] = useState<Place>({ path: "/", filesystem: "" });
   const [typed, setTyped] = useState(place);
   const [downloaded, setDownloaded] = useState<GuestFile>();
   const filesystem = place.filesystem || undefined;
-  const inputFor = (path: string) => ({ uuid: backup.vm, query: { name: backup.name, path, filesystem } });
-  const { value, error, isOutdated } = useJson("GET /vms/{uuid}/backups/files", inputFor(place.path));
+  const inputFor = (path: string) => ({ uuid, query: { name, path, filesystem } });
+  const { value, error, isOutdated } = useJson(routes.list, inputFor(place.path));
   const open = (path: string, filesystem = place.filesystem): void => {
     const next = { path: `/${path}/`.replace(/\/+/g, "/"), filesystem };
     setPlace(next);
     setTyped(next);
     setDownloaded(undefined);
   };
-  const vm = cluster.vms.get(backup.vm);
+  const vm = cluster.vms.get(uuid);
   const words = [
-    "backup",
+    kind,
     "files",
-    ...vm ? vmWords([vm]) : [backup.vm],
+    ...vm ? vmWords([vm]) : [uuid],
+    ...kind === "snapshot" ? [name] : [],
     place.path + (downloaded?.name ?? ""),
-    ...flags({ backup: backup.name, filesystem, to: downloaded && savedName(downloaded) }),
+    ...flags({ backup: kind === "backup" && name, filesystem, to: downloaded && savedName(downloaded) }),
   ];
   const rows = value?.items.toSorted((a, b) =>
     Number(b.type === "directory") - Number(a.type === "directory")
@@ -65,7 +75,7 @@ function FileBrowser({ backup }: { readonly backup: Backup }): JSX.Element {
   const downloadCell = (file: GuestFile) =>
     file.type !== "other" && (
       <a
-        href={requestFor("GET /vms/{uuid}/backups/file", inputFor(place.path + file.name)).path}
+        href={requestFor(routes.fetch, inputFor(place.path + file.name)).path}
         download={savedName(file)}
         aria-label={file.type === "directory" ? `Download as tar: ${file.name}` : `Download ${file.name}`}
         onClick={() => setDownloaded(file)}
@@ -74,7 +84,7 @@ function FileBrowser({ backup }: { readonly backup: Backup }): JSX.Element {
       </a>
     );
   return (
-    <Dialog title={`Files of ${vmNameOf(backup)} in backup ${backup.name}`} kind="report wide">
+    <Dialog title={`Files of ${vmName} in ${kind} ${name}`} kind="report wide">
       <div class="stack">
         <Form submit={() => open(typed.path, typed.filesystem.trim())}>
           <Field label="Directory" value={typed.path} set={(path) => setTyped({ ...typed, path })} />
@@ -113,7 +123,7 @@ function FileBrowser({ backup }: { readonly backup: Backup }): JSX.Element {
           ]}
         />
         <p class="muted">
-          Each directory and download takes a while: the host opens the backup in a small VM.
+          Each directory and download takes a while: the host opens the {kind} in a small VM.
         </p>
         <FoldedCommand words={words} />
         <footer>

@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
 import { basename, dirname } from "node:path/posix";
-import type { BackupFiles, GuestFile } from "../../../../model/api.gen.ts";
-import { VirtxError } from "../../../../model/error.ts";
-import { joined, msg, safe } from "../../../../model/message.ts";
-import { Guestfish, toBytes } from "../../../../storage/guestfish.ts";
+import type { BackupFiles, GuestFile } from "../model/api.gen.ts";
+import { VirtxError } from "../model/error.ts";
+import { joined, msg, safe } from "../model/message.ts";
+import { Guestfish, toBytes } from "./guestfish.ts";
 
 /** By the S_IFMT bits of a mode. */
 const TYPES: Readonly<Record<number, GuestFile["type"]>> = { 4: "directory", 8: "file", 10: "link" };
 const ENTRIES_MAX = 50_000, BATCH_BYTES = 1_000;
+
+/** A qcow2 file whose backing chain was checked, or the socket of an NBD server. */
+export type GuestDrive = { readonly file: string } | { readonly socket: string };
 
 /** The files on a guest's disks. Only the kernel of libguestfs's appliance mounts them, never the host's. */
 export class GuestFiles implements AsyncDisposable {
@@ -23,13 +26,15 @@ export class GuestFiles implements AsyncDisposable {
     return this.#fish[Symbol.asyncDispose]();
   }
 
-  /**
-   * Mounts one file system, or by default those of the guest's operating system as it would.
-   * @param images qcow2 files whose backing chains were checked
-   */
-  async mount(images: readonly string[], filesystem?: string): Promise<void> {
+  /** Mounts one file system, or by default those of the guest's operating system as it would. */
+  async mount(drives: readonly GuestDrive[], filesystem?: string): Promise<void> {
     const fish = this.#fish;
-    for (const image of images) await fish.ask("add-drive", toBytes(image), "readonly:true", "format:qcow2");
+    for (const drive of drives) {
+      const source = "file" in drive
+        ? [toBytes(drive.file), "format:qcow2"]
+        : ["", "format:raw", "protocol:nbd", `server:unix:${drive.socket}`];
+      await fish.ask("add-drive", ...source, "readonly:true");
+    }
     await fish.launch();
     const all = this.#filesystems = pairsIn(await fish.ask("list-filesystems"))
       .map(([device, type]) => ({ device, type })).filter(({ type }) => !["swap", "unknown"].includes(type));
