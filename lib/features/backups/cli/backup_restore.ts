@@ -14,8 +14,8 @@ import { reconnectedNets } from "./restored_nets.ts";
 import { restoreInPlace } from "./restore_in_place.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
-import { isGood, isTrusted, judgeBackup, latestThat } from "../../../model/storage/backup_verdict.ts";
-import { originalWarning } from "../model/vault.ts";
+import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
+import { defaultBackup, originalWarning } from "../model/vault.ts";
 import { bandwidthIn } from "./backup_flags.ts";
 
 /** `backup restore`. */
@@ -81,18 +81,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   return await restoreInPlace({ ...restore, choice: { ...choice, nets } }, vm);
 }
 
-/**
- * After an attack, the latest backups in a vault are the attacker's. Undefined if the latest will do.
- * @param needsAllDisks otherwise the VM keeps the disks that a partial backup lacks, or the user chooses them
- */
+/** Names the default backup and says why, unless that is the latest. */
 function lastGoodPull(
   { err }: Context,
   backups: readonly Backup[],
   needsAllDisks: boolean,
 ): string | undefined {
   const latest = backups.at(-1);
-  const chosen = latestThat(backups, needsAllDisks ? isGood : isTrusted, isTrusted);
-  if (!latest?.pulled || chosen === undefined || chosen === latest) return undefined;
+  const chosen = defaultBackup(backups, needsAllDisks);
+  if (latest === undefined || chosen === undefined || chosen === latest) return undefined;
   const { reason, omitted } = judgeBackup(latest);
   const why = reason || `backup ${latest.name} lacks ${omitted.join(" and ")}`;
   err.line(sanitize(`warning: ${why}, so backup ${chosen.name} is restored`));

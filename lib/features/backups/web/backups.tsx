@@ -24,6 +24,7 @@ import { Tile } from "../../../page/parts/tile.tsx";
 import { STORED_MS } from "../../../page/screens/vm_tiles.tsx";
 import { isUuid } from "../../../model/uuid.ts";
 import { originOf } from "../client/vault_texts.ts";
+import { defaultBackup } from "../model/vault.ts";
 import { browseFiles } from "../../../page/parts/file_browser.tsx";
 import {
   keep,
@@ -145,7 +146,8 @@ function BackupsByVm(): JSX.Element {
         ],
       ]}
       actions={[{ label: "List all", may: waits, run: () => setWaits(false) }]}
-      rowActions={({ latest }) => offersOf(latest)}
+      rowActions={({ latest, backups }) =>
+        offersOf(defaultBackup(backups, !cluster.vms.has(latest.vm)) ?? latest)}
       selectionActions={(chosen) => {
         const own = chosen.map(({ latest }) => latest).filter(({ vm, vmdef }) =>
           cluster.mayRestore(vm, vmdef)
