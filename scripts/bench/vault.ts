@@ -10,6 +10,7 @@ import { residentMiB } from "../../tests/support/resident_memory.ts";
 import { seededRandom } from "../../tests/support/virtual_time.ts";
 import { atMostTimes, type Bench, type BenchRow } from "./row.ts";
 import { scatteredBlocks } from "./support/backup_lab.ts";
+import { cpuMs } from "./support/cpu_time.ts";
 import { percentile } from "./support/stall.ts";
 
 const DATA_MIB = Number(Deno.env.get("VIRTX_BENCH_MIB") ?? 600);
@@ -39,53 +40,54 @@ const bench: Bench = async ({ skip }) => {
   return [...await firstPullRows(sites), ...await dailyRows(sites)];
 };
 
+/** What a copy has cost. */
+interface Cost {
+  readonly ms: number;
+  /** Of both ends, with the programs that they run. */
+  readonly cpuMs: number;
+}
+
 async function firstPullRows(sites: TwoSites): Promise<readonly BenchRow[]> {
-  const pull = async (vm: string): Promise<{ readonly ms: number; readonly peakMiB: number }> => {
+  const pull = async (vm: string): Promise<Cost & { readonly peakMiB: number }> => {
     const pids = [1, 2].map((n) => sites.hosts.daemon(n).process.pid ?? 0);
+    const usedMs = (): number => pids.reduce((sum, pid) => sum + cpuMs(`/proc/${pid}`), 0);
     // Resets the peak that the kernel reports.
     for (const pid of pids) await Deno.writeTextFile(`/proc/${pid}/clear_refs`, "5");
+    const before = usedMs();
     const ms = await timed(() => sites.desk(2).must(`virtx vault pull berlin --vm ${vm}`));
+    const cost = { ms, cpuMs: usedMs() - before };
     const peaks = await Promise.all(pids.map((pid) => residentMiB(pid, "VmHWM")));
     await sites.desk(2).must(`virtx backup delete ${vm} --all --yes`);
-    return { ms, peakMiB: Math.max(...peaks) };
+    return { ...cost, peakMiB: Math.max(...peaks) };
   };
   const small = await pull("small");
   const ours: Awaited<ReturnType<typeof pull>>[] = [];
-  const plain: number[] = [];
-  const bare: number[] = [];
+  const plain: Cost[] = [];
+  const bare: Cost[] = [];
   for (let round = 0; round < COPY_ROUNDS; round++) {
     ours.push(await pull("large"));
     await sites.desk(2).must("virtx vault update berlin --no-compress");
-    plain.push((await pull("large")).ms);
+    plain.push(await pull("large"));
     await sites.desk(2).must("virtx vault update berlin --compress");
-    bare.push(await bareCopyMs(sites));
+    bare.push(await bareCopy(sites));
   }
   await sites.desk(1).must("virtx backup delete small --all --yes");
-  const ms = percentile(ours.map(({ ms }) => ms), 0.5);
+  const rowsOf = (name: string, costs: readonly Cost[]): readonly BenchRow[] =>
+    (["ms", "cpuMs"] as const).map((field) => {
+      const median = (some: readonly Cost[]): number => percentile(some.map((cost) => cost[field]), 0.5);
+      const title = field === "ms" ? name : `${name}, CPU time`;
+      return atMostTimes(1.5, title, "ms", median(costs), "qemu-img over NBD with TLS", median(bare));
+    });
   const peakMiB = percentile(ours.map(({ peakMiB }) => peakMiB), 0.5);
   return [
-    atMostTimes(
-      1.5,
-      `first pull of ${DATA_MIB} MiB`,
-      "ms",
-      ms,
-      "qemu-img over NBD with TLS",
-      percentile(bare, 0.5),
-    ),
-    atMostTimes(
-      1.5,
-      "the same with --no-compress",
-      "ms",
-      percentile(plain, 0.5),
-      "qemu-img over NBD with TLS",
-      percentile(bare, 0.5),
-    ),
+    ...rowsOf(`first pull of ${DATA_MIB} MiB`, ours),
+    ...rowsOf("the same with --no-compress", plain),
     atMostTimes(1.2, "peak memory in the first pull", "MiB", peakMiB, "a tenth of the data", small.peakMiB),
   ];
 }
 
 /** The vault reads from a server at the source, and flushes its copy as a pull does. */
-async function bareCopyMs(sites: TwoSites): Promise<number> {
+async function bareCopy(sites: TwoSites): Promise<Cost> {
   const source = sites.desk(1);
   const vault = sites.desk(2);
   const key = `qemu:${crypto.randomUUID().replaceAll("-", "")}`;
@@ -96,17 +98,19 @@ async function bareCopyMs(sites: TwoSites): Promise<number> {
     source.must(
       `qemu-nbd -r -f qcow2 -b ${address} -p ${NBD_PORT} ${
         keys("server")
-      } --tls-creds tls /vms/ds/large.qcow2`,
+      } --tls-creds tls /vms/ds/large.qcow2 && times`,
     ),
   );
   await source.shows(`ss -Hltn sport = ${NBD_PORT}`, /LISTEN/);
   const image = `--image-opts driver=nbd,host=${address},port=${NBD_PORT},tls-creds=tls`;
-  const ms = await timed(() =>
-    vault.must(`qemu-img convert -t writeback -O qcow2 ${keys("client")} ${image} /vms/ds/bare.qcow2`)
-  );
-  await served;
+  const convert = `qemu-img convert -t writeback -O qcow2 ${keys("client")} ${image} /vms/ds/bare.qcow2`;
+  let copied = "";
+  const ms = await timed(async () => copied = await vault.must(`${convert} && times`));
+  // The shell's `times` prints minutes and seconds.
+  const cpuMs = `${copied} ${await served}`.matchAll(/(\d+)m([\d.]+)s/g)
+    .reduce((sum, [, minutes, seconds]) => sum + 60_000 * Number(minutes) + 1_000 * Number(seconds), 0);
   await vault.must("rm /vms/ds/bare.qcow2");
-  return ms;
+  return { ms, cpuMs };
 }
 
 /**
