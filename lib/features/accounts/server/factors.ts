@@ -10,6 +10,7 @@ import { fieldIssue, VirtxError } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import type { ClusterSecrets } from "../../../secrets/cluster_secrets.ts";
 import type { Clock } from "../../../std/clock.ts";
+import { once } from "../../../std/once.ts";
 import { passwordProblem } from "../model/password_rules.ts";
 import { type Account, AccountSecret, accountTypedAs, isActive } from "./account.ts";
 import { afterAttempt, type LoginRecord, type Session } from "./login_record.ts";
@@ -52,6 +53,7 @@ export interface Proven {
 
 export class FactorCheck {
   readonly #o: FactorCheckOptions;
+  readonly #guessable = once(async () => new (await import("./guessable_passwords.ts")).GuessablePasswords());
 
   constructor(options: FactorCheckOptions) {
     this.#o = options;
@@ -84,8 +86,7 @@ export class FactorCheck {
   async requireGoodPassword(field: string, password: string, { name, team }: Account): Promise<void> {
     const problem = passwordProblem(password, name);
     if (problem) throw invalidRequest([fieldIssue(field, safe(problem))]);
-    const { isGuessable } = await import("./guessable_passwords.ts");
-    if (!isGuessable(password, [name, team ?? "", ...this.#o.hostNames()])) return;
+    if (!(await this.#guessable()).has(password, [name, team ?? "", ...this.#o.hostNames()])) return;
     const why = msg`is too common, or too easy to guess; try several unrelated words`;
     throw invalidRequest([fieldIssue(field, why)]);
   }

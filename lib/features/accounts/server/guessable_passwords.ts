@@ -12,13 +12,17 @@ const CONTEXT_WORDS = (
   "virtx virtxd libvirt qemu kvm hypervisor cluster host server root admin administrator operator viewer"
 ).split(" ");
 
-/**
- * Whether a password is a leaked one, a word of this site, or a simple pattern or combination of those.
- * @param names of the user, the team and the hosts
- */
-export function isGuessable(password: string, names: readonly string[]): boolean {
-  const words = names.flatMap((name) => [name, ...name.split(/[._@-]/)]).filter((word) => word.length > 1);
-  const estimator = new ZxcvbnFactory({ dictionary, graphs: adjacencyGraphs, maxLength: JUDGED_LENGTH });
-  return estimator.check(password.normalize("NFKC"), [...new Set([...words, ...CONTEXT_WORDS])]).score <
-    SCORE_MIN;
+/** Keep one, since it takes a tenth of a second to rank the list. */
+export class GuessablePasswords {
+  readonly #estimator = new ZxcvbnFactory({ dictionary, graphs: adjacencyGraphs, maxLength: JUDGED_LENGTH });
+
+  /**
+   * Whether a password is a leaked one, a word of this site, or a simple pattern or combination of those.
+   * @param names of the user, the team and the hosts
+   */
+  has(password: string, names: readonly string[]): boolean {
+    const parts = names.flatMap((name) => [name, ...name.split(/[._@-]/)]).filter((part) => part.length > 1);
+    const words = [...new Set([...parts, ...CONTEXT_WORDS])];
+    return this.#estimator.check(password.normalize("NFKC"), words).score < SCORE_MIN;
+  }
 }

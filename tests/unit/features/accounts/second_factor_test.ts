@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import fc from "fast-check";
-import { isGuessable } from "../../../../lib/features/accounts/server/guessable_passwords.ts";
+import { GuessablePasswords } from "../../../../lib/features/accounts/server/guessable_passwords.ts";
 import {
   afterAttempt,
   isLocked,
@@ -109,8 +109,9 @@ Deno.test("the count of wrong codes survives any merge of the records since one 
 Deno.test("a new password must not be a common one, or be made of the site's words", async () => {
   const weak = "password1234 123456789012 1qaz2wsx3edc qwertyuiop123 P@ssw0rd2027! virtxd123456 " +
     "Administrator1 ｐａｓｓｗｏｒｄ１２３４ Lovelace2027! hv-zurich-01hv-zurich-01";
+  const guessable = new GuessablePasswords();
   const names = ["ada.lovelace", "hv-zurich-01"];
-  assert.deepEqual(weak.split(" ").filter((password) => !isGuessable(password, names)), []);
+  assert.deepEqual(weak.split(" ").filter((password) => !guessable.has(password, names)), []);
   const good = [
     PASSWORD,
     "another-password",
@@ -118,7 +119,7 @@ Deno.test("a new password must not be a common one, or be made of the site's wor
     "kT9#vq2Lm0xe",
     "日本語の長いパスワードですよね",
   ];
-  assert.deepEqual(good.filter((password) => isGuessable(password, names)), []);
+  assert.deepEqual(good.filter((password) => guessable.has(password, names)), []);
 
   await using site = await accountHosts();
   const { code } = await site.invite("ada");
