@@ -268,6 +268,8 @@ user disable ada => 0.name=ada 0.result=disabled
 user enable ada => 0.name=ada 0.result=enabled
 user logout ada => 0.name=ada
 user policy --second-factor no => second_factor=false strict_codes=false
+user logout --all => 0.name=all
+user delete ada --revoke --dry-run => 0.name=ada 0.dryrun=true
 user delete ada => 0.name=ada
 token create ci => token
 whoami => name=local role=admin scope=null

@@ -61,7 +61,7 @@ const WITHOUT_VMS = `
   Ready Whoami QuotaGet SessionBegin SessionLink DefaultsGet LaunchChoicesGet ScheduleRuns StackMemberList
   HostList HostGet HostSamples HostNetworks HostMappingList HostSettingsList HostStatusList HaHostGet PrometheusTargets
   HostHistory StorageHistory ClusterHistory PlacementRank ClusterCpu
-  AccountGet AccountPassword AccountSessionEnd
+  AccountGet AccountPassword AccountSeed AccountAuthenticator AccountRecoveryCodes AccountSessionEnd
   NetworkList NetworkGet FirewallList FirewallGet`;
 
 /** Pages, streams and VMs of no host cannot be filtered afterwards. The document is the same for all. */

@@ -159,6 +159,12 @@ const LINES = [
   }","passcode":"1"} => unauthenticated`,
   `PUT /account/password {"password":"p","passcode":"1","new_password":"n"} => no_such_user`,
   "DELETE /account/sessions/all => no_such_user",
+  "POST /account/seed => no_such_user",
+  `PUT /account/authenticator {"password":"p","passcode":"1","seed":"${
+    "A".repeat(32)
+  }","new_passcode":"1"} => no_such_user`,
+  `POST /account/recovery-codes {"password":"p","passcode":"1"} => no_such_user`,
+  `POST /cluster/logins {"name":"a","step":0,"recovery":[],"failures":{"count":0,"at":0},"sessions":[]}`,
   "POST /session",
   "DELETE /session",
   "POST /session/link",
@@ -195,7 +201,7 @@ const READING = Object.entries(openapi.paths)
   .map(([path]) => path);
 
 const BETWEEN_HOSTS =
-  /^\/cluster\/(migration|survey|states|pool-step|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
+  /^\/cluster\/(migration|survey|states|logins|pool-step|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
 
 Deno.test("routes do not scan the VMs of other hosts", async () => {
   await using dir = await TempDir.create();

@@ -103,7 +103,12 @@ export async function remove(context: Context, input: Input): Promise<ExitCode> 
   const text = made ? credentialsText(made) : "";
   const result = (isDryRun ? "would be deleted" : "deleted") + (revokes && text ? `, with ${text}` : "");
   const names = (items: UserCredentials["tokens"] | undefined) => items?.map(({ name }) => name) ?? null;
-  const fields = { tokens: names(made?.tokens), invitations: names(made?.invitations), revoked: revokes };
+  const fields = {
+    tokens: names(made?.tokens),
+    invitations: names(made?.invitations),
+    revoked: revokes,
+    dryrun: isDryRun,
+  };
   report(context, name, result, answer, fields);
   if (text && !revokes && !context.options.quiet) {
     context.err.line(

@@ -8,9 +8,10 @@ const SCORE_MIN = 3;
 /** What follows adds only strength, and judging it would hold up the event loop. */
 const JUDGED_LENGTH = 64;
 /** The words that suggest themselves here. The manual's page on accounts lists them. */
-const CONTEXT_WORDS = (
-  "virtx virtxd libvirt qemu kvm hypervisor cluster host server root admin administrator operator viewer"
-).split(" ");
+const CONTEXT_WORDS = [
+  ...["virtx", "virtxd", "libvirt", "qemu", "kvm", "hypervisor", "cluster", "host", "server"],
+  ...["root", "admin", "administrator", "operator", "viewer"],
+];
 
 /** Keep one, since it takes a tenth of a second to rank the list. */
 export class GuessablePasswords {

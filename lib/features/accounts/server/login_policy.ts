@@ -4,7 +4,7 @@ import type { AccessControl } from "../../../access/access_control.ts";
 import type { AccessList } from "../../../access/signed_list.ts";
 import type { LoginPolicyOptions } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
-import { type Message, msg } from "../../../model/message.ts";
+import { type MessageLike, msg } from "../../../model/message.ts";
 import { given } from "../../../std/given.ts";
 import { LOGIN_POLICY } from "../model/kinds.ts";
 import { policyIn } from "../model/policy.ts";
@@ -16,7 +16,7 @@ export async function changePolicy(
   shared: AccessControl["list"],
   changes: LoginPolicyOptions,
   mode: Mode,
-): Promise<Message | undefined> {
+): Promise<MessageLike | undefined> {
   await shared.change("Cannot change the login policy", (list) => {
     const before = policyIn(list);
     const next = guardedEdit(mode, LOGIN_POLICY.name, before, () => ({ ...before, ...given(changes) }));
@@ -31,10 +31,10 @@ export async function changePolicy(
   return warningFor(shared.current, changes);
 }
 
-function warningFor(list: AccessList, changes: LoginPolicyOptions): Message | undefined {
+function warningFor(list: AccessList, changes: LoginPolicyOptions): MessageLike | undefined {
   if (changes.reauthentication && !accountsIn(list).some((one) => one.role === "admin" && isActive(one))) {
     return msg`no administrator has an account yet, so only root on a host can manage users and tokens`;
   }
   if (!changes.second_factor || hasAdministrator(list)) return undefined;
-  return msg`no administrator has an account yet, so only the links of [virtx ui] on a host lead into the web UI`;
+  return "no administrator has an account yet, so only the links of virtx ui on a host lead into the web UI";
 }
