@@ -56,14 +56,15 @@ Deno.test("a vault and its source's report follow each disk, in the CLI and the 
     await sites.refuses(2, "virtx vault update berlin --selector state=running", /only sees backups/);
   });
 
-  await step("the report does not count the copy that lacks it, and lists an invitation", async () => {
-    assert.match(await vault.must(`virtx vault accept berlin --yes && ${PULL}`), /2 pruned/);
+  await step("the report names the disk that the newest copy lacks, and lists an invitation", async () => {
+    // The complete backup stays, since --latest has pulled it.
+    assert.match(await vault.must(`virtx vault accept berlin --yes && ${PULL}`), /1 pruned/);
     const ui = await open(1, "/ui/backups/report");
     await source.must("virtx user invite ada --role admin");
     const report = await source.must("virtx report");
-    assert.match(report, /0 of 2. For 1, such copies lack disks.*disk1.qcow2.*reset of ada.*key of vault/s);
+    assert.match(report, /1 of 2. For 1 of those, the newer.*disk1.qcow2.*reset of ada.*key of vault/s);
     await ui.page.reload();
-    await sees(ui.page, /such copies lack disks/);
+    await sees(ui.page, /newer copies lack disks/);
     await ui.look("report-incomplete");
   });
 
