@@ -68,6 +68,7 @@ export function probesOf(scene: RightsScene, credential: Credential): Probe[] {
       probe("data", isOwner, `POST /vms/${app.uuid}/backups/restore?dry_run=true`, {
         backup: scene.backup,
         name: "probe",
+        host: scene.sites.hosts.uuid(host),
       }),
     ];
   });
