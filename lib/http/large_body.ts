@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { safe } from "../model/message.ts";
-import { release } from "../std/bytes.ts";
 
 const PIECE_BYTES = 256 * 1024;
 const TOO_SLOW = "the client did not take it in time, and others needed the memory";
@@ -20,7 +19,6 @@ export class LargeBody {
   /** The pieces that other answers with the same bytes share. Undefined for the first such answer. */
   readonly #shared: WeakRef<Uint8Array<ArrayBuffer>>[] | undefined;
   #takenMs = performance.now();
-  #free = release;
 
   /** @param bytes must never change afterwards */
   constructor(bytes: Uint8Array<ArrayBuffer>) {
@@ -43,10 +41,8 @@ export class LargeBody {
   /**
    * Has the bytes freed once they are sent, instead of at V8's next full collection. All answers with these
    * bytes must call this before any is sent, and nothing else may use their buffer.
-   * @param free instead takes the bytes back, to use their buffer again
    */
-  freeAfterUse(free: typeof release = release): void {
-    this.#free = free;
+  freeAfterUse(): void {
     if (this.#bytes) users.set(this.#bytes, (users.get(this.#bytes) ?? 0) + 1);
   }
 
@@ -57,7 +53,7 @@ export class LargeBody {
     if (!bytes || !count) return;
     this.#bytes = undefined;
     users.set(bytes, count - 1);
-    if (count === 1) this.#free(bytes);
+    if (count === 1) bytes.buffer.transfer(0);
   }
 
   /**

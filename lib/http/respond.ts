@@ -69,13 +69,9 @@ function respondLarge(status: number, body: string | Uint8Array<ArrayBuffer>, ty
 }
 
 /** A successful answer whose bytes were made only for it. See {@link LargeBody.freeAfterUse}. */
-export function respondAndFree(
-  bytes: Uint8Array<ArrayBuffer>,
-  type: string,
-  free?: (bytes: Uint8Array<ArrayBuffer>) => void,
-): Response {
+export function respondAndFree(bytes: Uint8Array<ArrayBuffer>, type: string): Response {
   const response = respond(200, bytes, type);
-  largeBodyOf(response)?.freeAfterUse(free);
+  largeBodyOf(response)?.freeAfterUse();
   return response;
 }
 

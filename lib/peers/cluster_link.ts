@@ -14,7 +14,6 @@ import { errorMessage, VirtxError } from "../model/error.ts";
 import { type MessageLike, msg } from "../model/message.ts";
 import { ByteBuffer } from "../std/bytes.ts";
 import { parseIfJson } from "../std/json.ts";
-import type { SpareBuffers } from "../std/spare_buffers.ts";
 import { parse } from "../wire/check.ts";
 import type * as z from "../wire/zod.ts";
 import { REQUEST_HEADER, RequestProgress } from "./incoming_requests.ts";
@@ -52,8 +51,6 @@ export interface PostOptions {
   readonly timeoutMs: number;
   /** Of the answer. */
   readonly maxBytes: number;
-  /** Has the buffer for an answer of bulk data. */
-  readonly buffers?: SpareBuffers | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly headers?: Readonly<Record<string, string>> | undefined;
 }
@@ -89,7 +86,7 @@ export class ClusterLink implements Disposable {
     body: string | Uint8Array,
     options: PostOptions,
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const { timeoutMs, signal } = options;
+    const { timeoutMs, maxBytes, signal } = options;
     const id = crypto.randomUUID();
     const headers = { ...options.headers, [REQUEST_HEADER]: id };
     const deadline = performance.now() + timeoutMs;
@@ -101,7 +98,7 @@ export class ClusterLink implements Disposable {
       try {
         let receivedAt: number | undefined;
         const leftMs = Math.ceil(deadline - performance.now());
-        const limits = { ...options, timeoutMs: leftMs, signal: attempt.signal, headers };
+        const limits = { timeoutMs: leftMs, maxBytes, signal: attempt.signal, headers };
         const answering = this.#send(path, body, limits, () => receivedAt = performance.now());
         if (timeoutMs <= OWN_CONNECTION_MS) return await answering;
         // Once the answer has begun, this end sees for itself whether it goes on.
@@ -151,7 +148,7 @@ export class ClusterLink implements Disposable {
   async #send(
     path: string,
     body: string | Uint8Array,
-    { timeoutMs, maxBytes, buffers, signal, headers: given }: PostOptions,
+    { timeoutMs, maxBytes, signal, headers: given }: PostOptions,
     onProgress: () => void = () => {},
   ): Promise<Uint8Array<ArrayBuffer>> {
     const { address, root, unanswered: what, refusal, badAnswer, onAnswer } = this.#protocol;
@@ -171,7 +168,7 @@ export class ClusterLink implements Disposable {
       const received = headersOf(answer);
       this.#tracksRequests = received.has(REQUEST_HEADER);
       onAnswer?.(received);
-      const bytes = await wholeBody(answer, { maxBytes, buffers }, ended, onProgress);
+      const bytes = await wholeBody(answer, maxBytes, ended, onProgress);
       if (bytes === undefined) throw badAnswer("its answer is too long");
       return bytes;
     };
@@ -193,19 +190,16 @@ export class ClusterLink implements Disposable {
   }
 }
 
-/**
- * Reads an answer without a stream, which would copy each chunk once more. Undefined if the body is too long.
- */
+/** Copies each chunk once, into a buffer of the announced length. Undefined if the body is too long. */
 function wholeBody(
   answer: IncomingMessage,
-  { maxBytes, buffers }: Pick<PostOptions, "maxBytes" | "buffers">,
+  maxBytes: number,
   signal: AbortSignal,
   onProgress: () => void,
 ): Promise<Uint8Array<ArrayBuffer> | undefined> {
   return new Promise((resolve, reject) => {
     const received = new ByteBuffer();
-    const announced = Math.min(maxBytes, Number(answer.headers["content-length"]) || 0);
-    if (buffers) received.use(buffers.take(announced));
+    received.reserve(Math.min(maxBytes, Number(answer.headers["content-length"]) || 0));
     answer.on("data", (chunk: Uint8Array) => {
       onProgress();
       if (received.length + chunk.length > maxBytes) resolve(undefined);

@@ -37,15 +37,13 @@ export class ByteBuffer {
     return this.#buffer.subarray(this.#start, this.#end);
   }
 
-  /** Starts anew in the caller's buffer, for as long as that has room. */
-  use(buffer: Uint8Array<ArrayBuffer>): void {
-    this.#buffer = buffer;
-    this.#start = 0;
-    this.#end = 0;
+  /** Makes room for so many more bytes, if it is known that they will come. */
+  reserve(bytes: number): void {
+    if (this.#end + bytes > this.#buffer.length) this.#makeRoom(bytes);
   }
 
   append(piece: Uint8Array): void {
-    if (this.#end + piece.length > this.#buffer.length) this.#makeRoom(piece.length);
+    this.reserve(piece.length);
     this.#buffer.set(piece, this.#end);
     this.#end += piece.length;
   }

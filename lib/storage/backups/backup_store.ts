@@ -59,7 +59,6 @@ export class BackupStore extends BackupCatalog {
   readState: BackupContents["readState"] = (...args) => this.#contents.readState(...args);
   extents: BackupContents["extents"] = (...args) => this.#contents.extents(...args);
   bytes: BackupContents["bytes"] = (...args) => this.#contents.bytes(...args);
-  readInto: BackupContents["readInto"] = (...args) => this.#contents.readInto(...args);
 
   plan: BackupWriter["plan"] = (...args) => this.#writer.plan(...args);
   createImage: BackupWriter["createImage"] = (...args) => this.#writer.createImage(...args);

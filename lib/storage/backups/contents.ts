@@ -198,21 +198,9 @@ export class BackupContents {
     path: string,
     ...ranges: readonly Extent[]
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const bytes = new Uint8Array(totalBytes(ranges));
-    await this.readInto(backup, path, ranges, bytes);
-    return bytes;
-  }
-
-  /** The same into a buffer of their length. */
-  async readInto(
-    backup: StoredBackup,
-    path: string,
-    ranges: readonly Extent[],
-    bytes: Uint8Array,
-  ): Promise<void> {
     const { tree: { files }, integrity } = this.#o;
-    await this.#readChain(backup, path, async (chain) => {
-      bytes.fill(0);
+    return await this.#readChain(backup, path, async (chain) => {
+      const bytes = new Uint8Array(totalBytes(ranges));
       for (const link of chain.toReversed()) {
         const reader = await Qcow2Reader.open(files, link.file, integrity.reader(link));
         let at = 0;
@@ -220,6 +208,7 @@ export class BackupContents {
           await reader.readInto(bytes.subarray(at, at += length), offset);
         }
       }
+      return bytes;
     });
   }
 

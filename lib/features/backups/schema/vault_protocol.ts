@@ -2,7 +2,6 @@
 /** What a vault asks its source. Unknown fields are ignored, since their versions may differ. */
 import { DISK_MAX_MIB } from "../../../model/limits.ts";
 import { BACKUP_NAME, STATE_FILES } from "../../../model/storage/backup.ts";
-import { FRAMES_MAX, HEADER_BYTES } from "../../../model/storage/disk_frames.ts";
 import { totalBytes } from "../../../model/storage/disk_ranges.ts";
 import { CONSISTENCIES } from "../../../model/storage/snapshot.ts";
 import { Uuid } from "../../../wire/fields.ts";
@@ -16,8 +15,6 @@ export const CLUSTER_BYTES = 64 << 10;
 export const DIGEST_BYTES = 32;
 /** The most that one request reads. */
 export const READ_MAX_BYTES = 4 << 20;
-/** The most that its answer takes. */
-export const FRAMES_MAX_BYTES = READ_MAX_BYTES + FRAMES_MAX * HEADER_BYTES;
 /** How much of a disk one list of extents covers. */
 export const WINDOW_BYTES = 16 * 2 ** 30;
 /** Twice the largest UEFI variables. */

@@ -97,7 +97,7 @@ async function copyRanges(
     if (frame.data ? clearsFirst : mode !== "fill") await image.write(frame, undefined);
     if (frame.data) await image.write(frame, frame.data);
   }
-  reader.recycle(body);
+  body.buffer.transfer(0); // frees it without waiting for the collector
 }
 
 async function digestsOf(image: OpenImage, ranges: readonly Range[]): Promise<string> {

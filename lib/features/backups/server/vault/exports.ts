@@ -5,18 +5,15 @@ import { msg, safe } from "../../../../model/message.ts";
 import { STATE_FILES } from "../../../../model/storage/backup.ts";
 import { inOrder, timeOf } from "../../../../model/storage/backup_order.ts";
 import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames.ts";
-import { endOf, isAllZero, totalBytes } from "../../../../model/storage/disk_ranges.ts";
-import { SpareBuffers } from "../../../../std/spare_buffers.ts";
+import { endOf, isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
 import { diskFile, foldedFile } from "../../../../storage/backups/layout.ts";
 import type { SourceBackup } from "../../model/vault.ts";
 import {
   CATALOG_BACKUPS_MAX,
   CATALOG_PAGE_VMS,
-  CLUSTER_BYTES,
   type Description,
   DIGEST_BYTES,
-  FRAMES_MAX_BYTES,
   WINDOW_BYTES,
 } from "../../schema/vault_protocol.ts";
 import { type Cluster, clustersOf, digestOf } from "./cluster_digests.ts";
@@ -54,7 +51,6 @@ interface Options {
 /** Reads this cluster's backups for its vaults. */
 export class BackupExports implements SourceReader {
   readonly #o: Options;
-  readonly #buffers = new SpareBuffers(FRAMES_MAX_BYTES);
   #listing: Listing | undefined;
 
   constructor(options: Options) {
@@ -128,23 +124,15 @@ export class BackupExports implements SourceReader {
       throw new VirtxError("invalid", msg`the disk has only ${bytes} bytes`);
     }
     const known = Buffer.from(digests ?? "", "base64");
-    // The frames are made in place, so there is room for a header for each cluster before the data.
-    const headroom = HEADER_BYTES *
-      ranges.reduce((sum, { length }) => sum + Math.ceil(length / CLUSTER_BYTES), 0);
-    const buffer = this.#buffers.take(headroom + totalBytes(ranges));
-    const data = buffer.subarray(headroom);
-    await this.#o.store.readInto(backup, path, ranges, data);
+    const data = await this.#o.store.bytes(backup, path, ...ranges);
     const isKnown = (cluster: Cluster, index: number): boolean =>
       known.length > 0 &&
       known.subarray(index * DIGEST_BYTES, (index + 1) * DIGEST_BYTES).equals(digestOf(cluster));
-    return framesIn(
-      buffer,
+    const frames = framesOf(
       [...clustersOf(ranges, data)].filter((cluster, index) => !isKnown(cluster, index)),
     );
-  }
-
-  recycle(frames: Uint8Array<ArrayBuffer>): void {
-    this.#buffers.giveBack(frames);
+    data.buffer.transfer(0); // frees it without waiting for the collector
+    return frames;
   }
 
   async state(vm: string, { backup, file }: StateRequest): Promise<Uint8Array<ArrayBuffer>> {
@@ -179,11 +167,9 @@ function diskOf(backup: StoredBackup, index: number): StoredBackup["manifest"]["
   return disk;
 }
 
-/**
- * Neighbours of the same kind share a frame, so that the vault writes them at once.
- * @param body has the clusters' data, far enough behind its start that no frame overtakes it
- */
-function framesIn(body: Uint8Array<ArrayBuffer>, clusters: readonly Cluster[]): Uint8Array<ArrayBuffer> {
+/** Neighbours of the same kind share a frame, so that the vault writes them at once. */
+function framesOf(clusters: readonly Cluster[]): Uint8Array<ArrayBuffer> {
+  const body = new Uint8Array(clusters.reduce((sum, { length }) => sum + HEADER_BYTES + length, 0));
   let frame: { readonly at: number; readonly offset: number; readonly isZero: boolean } | undefined;
   let end = 0;
   let used = 0;

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isAway, VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
+import { FRAMES_MAX, HEADER_BYTES } from "../../../../model/storage/disk_frames.ts";
 import { ClusterLink } from "../../../../peers/cluster_link.ts";
 import { Throttle } from "../../../../peers/throttle.ts";
 import { delay } from "../../../../std/delay.ts";
-import { SpareBuffers } from "../../../../std/spare_buffers.ts";
 import type * as z from "../../../../wire/zod.ts";
 import type { SourceBackup } from "../../model/vault.ts";
 import * as protocol from "../../schema/vault_protocol.ts";
@@ -53,7 +53,6 @@ export class SourceLink implements SourceConnection {
   readonly #o: LinkOptions;
   readonly #link: ClusterLink;
   readonly #throttle = new Throttle();
-  readonly #buffers = new SpareBuffers(protocol.FRAMES_MAX_BYTES);
   #hasAnswered = false;
 
   constructor(options: LinkOptions) {
@@ -91,11 +90,8 @@ export class SourceLink implements SourceConnection {
   }
 
   read(vm: string, request: ReadRequest): Promise<Uint8Array<ArrayBuffer>> {
-    return this.#post(`/vms/${vm}/data`, request, protocol.FRAMES_MAX_BYTES, DATA_TIMEOUT_MS, this.#buffers);
-  }
-
-  recycle(frames: Uint8Array<ArrayBuffer>): void {
-    this.#buffers.giveBack(frames);
+    const maxBytes = protocol.READ_MAX_BYTES + FRAMES_MAX * HEADER_BYTES;
+    return this.#post(`/vms/${vm}/data`, request, maxBytes, DATA_TIMEOUT_MS);
   }
 
   state(vm: string, request: StateRequest): Promise<Uint8Array<ArrayBuffer>> {
@@ -121,13 +117,12 @@ export class SourceLink implements SourceConnection {
     content: object,
     maxBytes: number,
     timeoutMs: number,
-    buffers?: SpareBuffers,
   ): Promise<Uint8Array<ArrayBuffer>> {
     const { signal, bandwidth } = this.#o;
     const body = JSON.stringify(content);
     for (let attempt = 0;; attempt++) {
       try {
-        const bytes = await this.#link.post(path, body, { maxBytes, timeoutMs, buffers, signal });
+        const bytes = await this.#link.post(path, body, { maxBytes, timeoutMs, signal });
         this.#hasAnswered = true;
         this.bytes += body.length + bytes.length;
         if (bandwidth) {

@@ -21,8 +21,6 @@ export interface SourceReader {
   extents(vm: string, request: ExtentsRequest): Promise<Extents>;
   /** The clusters of some ranges as frames, except those that match their digests. */
   read(vm: string, request: ReadRequest): Promise<Uint8Array<ArrayBuffer>>;
-  /** Takes back an answer of {@link read} that is no longer needed, to use its buffer again. */
-  recycle(frames: Uint8Array<ArrayBuffer>): void;
   /** The domain XML, UEFI variables or TPM state. */
   state(vm: string, request: StateRequest): Promise<Uint8Array<ArrayBuffer>>;
 }

@@ -82,7 +82,6 @@ export async function vaultSite(
   const connect = (): SourceConnection => {
     const link = {
       bytes: 0,
-      recycle: (frames: Uint8Array<ArrayBuffer>) => honest.recycle(frames),
       [Symbol.dispose]() {},
       sendReceipt: (receipt: Receipt) => Promise.resolve(void receipts.push(receipt)),
     };
