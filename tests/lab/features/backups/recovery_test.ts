@@ -57,7 +57,9 @@ Deno.test("a running VM's past is read without a trace in its files", async (t) 
   });
 
   await step("a file that the guest leaves behind has no bitmap", async () => {
+    await vm.must("vm kill --yes");
     await vm.must("vm update --disk path=/vms/ds/known/b.qcow2,management=unmanaged,provisioning=none");
+    await vm.must("vm start");
     await vm.must("vm backup");
     await vm.must("vm move-disk b.qcow2 /vms/ds/known/c.qcow2");
     await vm.must("vm kill --yes");

@@ -116,7 +116,10 @@ Deno.test("an administrator backs up, restores and reverts in a browser", async 
 
   await ui.job("elsewhere: a restore in place moves a NIC", backupsOfCrm, async () => {
     await ui.press(/^Restore crm/);
-    await ui.submit({ "Network for “lan”": "bridge=br0" }, "restore-in-place");
+    await ui.submit(
+      { "Network for “lan”": "bridge=br0", "Type “crm” to confirm": "crm" },
+      "restore-in-place",
+    );
     assert.deepEqual(
       (await lab.vm("crm")).def.nets.map(({ name, mac }) => [name, mac]),
       crm.def.nets.map(({ mac }) => ["br0", mac]),
