@@ -70,17 +70,15 @@ Deno.test("a running VM's past is read without a trace in its files", async (t) 
 
   await step("a restore does without the VM's networks in isolation, and maps them otherwise", async () => {
     await desk.must(`set -e; virtx network create lan --subnet 198.51.100.0/24 && virtx firewall create web
-      virtx vm update known --net managed=lan,firewall=web --net bridge=gone,vlan=20 --network-boot first
-      virtx vm backup known && virtx vm delete known --storage --yes
+      virtx vm update known --net managed=lan,firewall=web --net bridge=gone,vlan=20 --network-boot first`);
+    const macs = (await desk.must(`virsh domiflist ${vm.uuid}`)).match(/(\w\w:){5}\w\w/g) ?? [];
+    await desk.must(`set -e; virtx vm backup known && virtx vm delete known --storage --yes
       virtx network delete lan --yes && virtx firewall delete web --yes`);
     const nics = async (name: string): Promise<readonly string[]> => {
       const { uuid } = await vm.copy(name);
       const listed = await desk.must(`virsh domiflist ${uuid}`);
       return [...listed.matchAll(/bridge +(\S+) +\S+ +(\S+)/g)].map(([, bridge, mac]) => `${bridge} ${mac}`);
     };
-    const macs = JSON.parse(await vm.must("backup list -o json")).at(-1).def.nets.map(({ mac }: never) =>
-      mac
-    );
     const refused = await desk.sh(vm.line("backup restore --host virt1"));
     assert.match(refused.stderr, /--net from=lan,bridge=NAME[^]*no managed network "lan"/);
 
