@@ -6,6 +6,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { DiskBus } from "../model/enums.ts";
 import type { Disk } from "../model/vm.ts";
+import { targetOf } from "./devices/disks.ts";
 import { XmlDocument, type XmlNode } from "./xml/document.ts";
 import { attribute, child, children, element, trimmedText, type XmlElement } from "./xml/element.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
@@ -31,6 +32,27 @@ export function withoutThrottledThreads(xml: string): string {
   const document = XmlDocument.parse(xml, "domain");
   for (const disk of document.root.child("devices")?.children.filter(isThrottledWithThread) ?? []) {
     disk.child("driver")?.set("iothread", undefined);
+  }
+  return document.print();
+}
+
+/**
+ * Takes the I/O threads from the virtio-scsi controllers of these disks, which the guest does not notice. Such
+ * a disk is in its thread while a migration copies into it (`qemu_nbd_iothread`). One on virtio-blk only
+ * moves there when the guest runs.
+ * @param targets libvirt's names of the disks
+ */
+export function withoutScsiThreads(xml: string, targets: readonly string[]): string {
+  const document = XmlDocument.parse(xml, "domain");
+  const devices = document.root.child("devices")?.children ?? [];
+  const indexes = devices.filter((device) => targets.includes(targetOf(device)))
+    .filter((disk) => attribute(child(disk, "target"), "bus") === "scsi")
+    .map((disk) => attribute(child(disk, "address"), "controller"));
+  for (const controller of devices.filter(({ name }) => name === "controller")) {
+    if (attribute(controller, "type") !== "scsi" || !indexes.includes(attribute(controller, "index"))) {
+      continue;
+    }
+    controller.child("driver")?.set("iothread", undefined);
   }
   return document.print();
 }

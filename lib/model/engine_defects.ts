@@ -244,8 +244,11 @@ const DEFECTS = {
     summary: "QEMU crashes when an NBD client leaves a disk that has an I/O thread",
     versions: [{ before: "8.0" }],
     versionNote: "It was seen on 7.2.22. Which version fixed it is unknown.",
-    consequence: "A backup in pull mode ends the guest as in a power failure.",
-    handling: "Backups use push mode, on every version.",
+    consequence:
+      "A backup in pull mode ends the guest as in a power failure. A live migration that copies a " +
+      "virtio-scsi disk crashes the target's QEMU.",
+    handling: "Backups use push mode, on every version. A guest whose virtio-scsi disks are copied to such " +
+      "a QEMU has no I/O threads for them until its next start.",
     references: [],
   },
   qemu_copy_on_read_subclusters: {

@@ -9,6 +9,8 @@ import type { Domain } from "../bindings/domain.ts";
 import type { TypedParameter } from "../bindings/typed_params_encode.ts";
 import { remoteUri } from "../calls/uri.ts";
 import { formerPathsIn, withFormerPaths } from "../../domain_xml/former_paths.ts";
+import { withoutScsiThreads } from "../../domain_xml/threadless.ts";
+import { hasDefect } from "../../model/engine_defects.ts";
 import { hideBitmaps } from "./bitmaps.ts";
 
 /** Where and how to migrate a domain. */
@@ -77,6 +79,8 @@ export interface MigrationControl {
   readonly abort: () => Promise<void>;
   /** Defines the domain in the target's libvirt. Returns false if that has it already. */
   readonly defineAtTarget: (xml: string) => Promise<boolean>;
+  /** Asks the target's libvirt for the version of its QEMU. */
+  readonly targetQemuVersion: () => Promise<number>;
 }
 
 /** The pause between two attempts to abort. A migration can only be aborted some time after its start. */
@@ -104,7 +108,7 @@ export async function migrate(
   const options = { ...asked, isTransient: !await domain.isPersistent() };
   const { live } = options;
   if (live && !live.resumePostCopy) await hideBitmaps(domain, live.copiedDisks ?? []);
-  const parameters = [...migrationParameters(options), ...await rewritten(domain, options)];
+  const parameters = [...migrationParameters(options), ...await rewritten(domain, options, control)];
   if (control.signal?.aborted) return "aborted";
   const moving = domain.migrate(
     remoteUri(options.address, control.secured),
@@ -178,13 +182,20 @@ export function migrationParameters(
 }
 
 /** The documents for the target. They have passwords, and are read last so that they have all metadata. */
-async function rewritten(domain: Domain, options: MigrationOptions): Promise<TypedParameter[]> {
-  if (options.rewrite === undefined) return [];
+async function rewritten(
+  domain: Domain,
+  options: MigrationOptions,
+  control: MigrationControl,
+): Promise<TypedParameter[]> {
+  const copied = options.live?.copiedDisks ?? [];
+  const dropsThreads = copied.length > 0 && hasDefect("qemu_nbd_iothread", await control.targetQemuVersion());
+  if (options.rewrite === undefined && !dropsThreads) return [];
   const definition = await xmlForTarget(domain, false, options);
   // Without a guest, libvirt skips the phase that carries persistent_xml.
   if (options.live === undefined) return text("destination_xml", definition);
+  const guest = await xmlForTarget(domain, true, options);
   return [
-    ...text("destination_xml", await xmlForTarget(domain, true, options)),
+    ...text("destination_xml", dropsThreads ? withoutScsiThreads(guest, copied) : guest),
     ...text("persistent_xml", definition),
   ];
 }

@@ -39,7 +39,9 @@ export class MigrationJobs {
     const secured = this.#o.areSecured();
     const defineAtTarget = (xml: string): Promise<boolean> =>
       remotes.ask(options.address, (libvirt) => libvirt.defineNew(uuid, xml));
-    const control = { secured, signal, abort: () => this.abort(uuid), defineAtTarget };
+    const targetQemuVersion = (): Promise<number> =>
+      remotes.ask(options.address, (libvirt) => libvirt.hypervisorVersion());
+    const control = { secured, signal, abort: () => this.abort(uuid), defineAtTarget, targetQemuVersion };
     const what = `migrate ${nameOf(uuid)} to ${remoteUri(options.address, secured)}`;
     let begun = false;
     try {

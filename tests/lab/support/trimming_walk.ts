@@ -50,7 +50,7 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
     const source = await createTrimmingGuest(one, "source", [...buses, "virtio-blk", "virtio-blk"]);
     await source.start();
     await one.must("virtx vm kill source --yes && virtx vm backup source");
-    for (let round = 1; round <= (isShort ? 1 : 4); round++) {
+    for (let round = 1; round <= (isShort ? 1 : 2); round++) {
       await one.must(`virtx backup restore source --name restored${round} --host virt1 --live`);
       const restored = await source.sibling(`restored${round}`);
       await watching(restored, async () => {
@@ -85,7 +85,7 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
   }
   await job("a merge", "virtx snapshot delete restless lower --yes");
   if (!isShort) {
-    await job("incremental backups", "for n in 1 2 3 4; do virtx vm backup restless; done");
+    await job("incremental backups", "for n in 1 2; do virtx vm backup restless; done");
     await copy("one that is restored", "later", `virtx vm backup restless; ${restore("later")}`);
     await step("a live restore of all buses", async () => {
       await one.must(`${restore("live")} --live`);

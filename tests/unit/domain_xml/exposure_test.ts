@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { exposuresOf } from "../../../lib/domain_xml/checks/exposure.ts";
 import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { withoutTrim } from "../../../lib/domain_xml/devices/ata_trim.ts";
-import { withoutThrottledThreads } from "../../../lib/domain_xml/threadless.ts";
+import { withoutScsiThreads, withoutThrottledThreads } from "../../../lib/domain_xml/threadless.ts";
 import { beyondFence } from "../../../lib/features/ha/server/fence/pool_reach.ts";
 import { versionNumber } from "../../../lib/model/version_number.ts";
 
@@ -93,4 +93,13 @@ Deno.test("a job only counts the defects that it triggers in a running guest", (
     /^qemu_qcow2_discard_race: upgrade QEMU, or turn discard off/,
   );
   assert.equal(verdict(discarding, discarding, "backup"), "");
+});
+
+Deno.test("withoutScsiThreads only takes the thread from the controllers of the named disks", () => {
+  const scsiDisk = (dev: string, index: number) =>
+    `<disk><target dev='${dev}' bus='scsi'/><address controller='${index}'/></disk>` +
+    `<controller type='scsi' index='${index}'><driver iothread='${index}'/></controller>`;
+  const virtio = "<disk><driver iothread='3'/><target dev='vdc' bus='virtio'/></disk>";
+  const xml = withoutScsiThreads(domain(scsiDisk("sda", 1), scsiDisk("sdb", 2), virtio), ["sdb", "vdc"]);
+  assert.deepEqual(xml.match(/iothread=.\d/g), ["iothread='1", "iothread='3"]);
 });

@@ -20,6 +20,7 @@ function failingMigration(code: number, { isAtTarget = false } = {}) {
     signal: undefined,
     abort: () => Promise.resolve(),
     defineAtTarget: (xml) => Promise.resolve(!isAtTarget && defined.push(xml) > 0),
+    targetQemuVersion: () => assert.fail("no disk is copied"),
   });
   return { outcome, defined };
 }
