@@ -2,6 +2,7 @@
 import { logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { layersOver } from "../domain_xml/checks/disk_files.ts";
+import { isStreaming } from "../domain_xml/copies/streams.ts";
 import { parseAllDisks } from "../domain_xml/parse.ts";
 import { DiskDevice } from "../model/enums.ts";
 import { isAway, type VirtxError } from "../model/error.ts";
@@ -29,7 +30,8 @@ export interface IdleDisksOptions {
 
 /**
  * Measures the disks of the VMs that are off: each VM once after its last change or run. libvirt could tell
- * the sizes, but would hang if the storage does (see allDomainStats).
+ * the sizes, but would hang if the storage does (see allDomainStats). Disks that are being filled are measured
+ * after each sample, because libvirt may then report no sizes (see libvirt/statistics_block.ts).
  */
 export class IdleDisks implements Disposable {
   readonly #o: IdleDisksOptions;
@@ -64,7 +66,8 @@ export class IdleDisks implements Disposable {
     }
     for (const domain of domains) {
       const { uuid, xml, ts } = domain;
-      if (xml === undefined || isActive(domain) || this.#measured.has(uuid)) continue;
+      const isDue = isActive(domain) ? isStreaming(xml) : !this.#measured.has(uuid);
+      if (xml === undefined || !isDue) continue;
       try {
         monitor.measureDisks(uuid, await this.#sizes(xml));
       } catch (error) {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isStreaming } from "../domain_xml/copies/streams.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { DomainSummary } from "../domain_xml/mod.ts";
 import type { DomainStats } from "../libvirt/bindings/stats.ts";
@@ -296,11 +297,11 @@ export class LocalDomains {
 
   /**
    * Updates the figures of a VM that is off by the sizes of its disks. For a running guest, libvirt reports
-   * them.
+   * them, unless its disks are being filled.
    */
   measureDisks(uuid: string, disks: readonly DiskSizes[]): void {
     const entry = this.#entries.get(uuid);
-    if (!entry || isActive(entry.domain)) return;
+    if (!entry || (isActive(entry.domain) && !isStreaming(entry.domain.xml))) return;
     const { domain } = entry;
     const stats = Object.freeze({ ...domain.stats, ...diskFigures(disks, domain.stats) });
     this.#entries.set(uuid, { ...entry, domain: Object.freeze({ ...domain, stats }) });

@@ -43,9 +43,10 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
         method: "POST",
       });
       assert.match(preview.headers.get("warning") ?? "", warning);
-      for (const job of ["vm backup win", "snapshot create win first", "vm clone win twin"]) {
+      for (const job of ["vm backup win", "snapshot create win first", "vm clone win twin", "vm pause win"]) {
         assert.match(await output(`virtx ${job}`), warning, job);
       }
+      await desk.must("virtx vm resume win");
       const definition = await desk.must(`virsh dumpxml --inactive ${uuid}`);
 
       await desk.must("virtx vm restart win --force");
@@ -56,7 +57,7 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
       assert.doesNotMatch(await output("virtx vm backup win"), /defect/);
 
       await desk.must(
-        "virtx snapshot create win memory --memory && virtx snapshot revert win memory --yes --force",
+        "virtx snapshot create win memory --memory && virtx snapshot revert win memory --yes",
       );
       assert.equal((await desk.must(`virsh qemu-monitor-command ${uuid} --hmp '${property}'`)).trim(), "0");
       await desk.must("virtx vm kill win --yes");
@@ -73,7 +74,7 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
     await desk.shows(problems("vm_exposed"), /limited.*qemu_throttled_job.*virtx vm modernize/);
     assert.match(await output("virtx vm modernize limited"), /I\/O thread/);
     await desk.shows(problems("vm_exposed"), /^none/);
-    assert.match(await output("virtx apply /tmp/limited.yaml --dry-run"), /unchanged/);
+    await desk.must("virtx apply /tmp/limited.yaml --dry-run"); // it exits with 2 for a difference
   });
 
   const uuid = (await desk.must(`virtx vm create --name db ${FLAGS} --disk size=64MiB,prov=thin`)).trim();
@@ -95,15 +96,12 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
   );
 
   await step("a backup whose guest crashes says so, and a stop ends the problem", async () => {
-    await desk.must("virtx backup job set slow --vm db --schedule '0 0 29 2 *' --bandwidth 1MiB");
-    const backup = desk.sh("virtx backup job run slow");
-    await desk.shows(`virsh domjobinfo ${uuid}`, /Backup/);
-    await signal("SEGV");
-    await backup;
-    await desk.shows(
-      "virtx operation list --vm db",
-      /backup.*failed.*guest has ended meanwhile, because QEMU crashed/,
-    );
+    await signal("STOP"); // the backup then waits for it
+    const backup = desk.sh("virtx vm backup db");
+    await desk.shows("virtx operation list --vm db --state running", /backup/);
+    await signal("KILL");
+    const { stdout, stderr } = await backup; // it fails, or goes on without the guest
+    assert.match(stdout + stderr, /guest has ended meanwhile, because QEMU crashed/);
     await desk.shows(problems("vm_crashed"), /QEMU crashed/);
     await desk.must("virtx vm stop db");
     await desk.shows(problems("vm_crashed"), /^none/);
@@ -111,10 +109,10 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
 
   await step("a live restore shows its disk's size, and says so if its guest crashes", async () => {
     await desk.must("virtx vm backup db");
-    const copy = (await desk.must("virtx backup restore db --name copy --live --bandwidth 4MiB -q")).trim();
+    const copy = (await desk.must("virtx backup restore db --name copy --live --bandwidth 1MiB -q")).trim();
     const id = (await desk.must(`virtx operation list --vm ${copy} --state running -o name`)).trim();
     await desk.shows(`virsh blockjob ${copy} vda --info`, /Block Pull/);
-    await desk.shows("virtx vm get copy -o json", /"disk_capacity": *64\b/);
+    await desk.shows("virtx vm get copy", /on storage, of 64 MiB/);
     await desk.must(`kill -KILL $(cat /run/libvirt/qemu/${copy}.pid)`);
     assert.match(
       await output(`virtx operation wait ${id}`),

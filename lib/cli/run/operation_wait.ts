@@ -10,6 +10,7 @@ import { ExitCode } from "../core/exit_code.ts";
 import { shortFailure } from "../core/failure.ts";
 import type { Input } from "../core/input.ts";
 import { isForPeople } from "../output/format.ts";
+import { sanitize } from "../output/sanitize.ts";
 import { operationRecord } from "../views/operation_list.ts";
 
 /** `operation wait`. */
@@ -29,7 +30,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     try {
       operation = await tracker.track(title, (task) => tracker.complete(id, task));
       if (isForPeople(context.options.format) && !context.options.quiet) {
-        tracker.print(`${id}: ${title} completed`);
+        const warning = operation.warning ? `; ${sanitize(operation.warning)}` : "";
+        tracker.print(`${id}: ${title} completed${warning}`);
       }
     } catch (error) {
       if (context.signal.aborted) throw error;

@@ -4,7 +4,7 @@ import { notesIn } from "../../../client/operations.ts";
 import { networkAddress } from "../../../model/network_pool.ts";
 import { ownsStorage, type Vmdef } from "../../../model/vm.ts";
 import { changeEach } from "../../changes/bulk.ts";
-import { warningOf } from "../../changes/change.ts";
+import { allWarnings, warningOf } from "../../changes/change.ts";
 import { namedDisk } from "../../../model/definition/disk_names.ts";
 import { allDisks } from "../../../model/vm.ts";
 import { pathOfPool } from "../../changes/disk_pools.ts";
@@ -36,8 +36,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const change = {
     ...updating(vm, read, def, input, isDeleted),
     title: `Moving ${fileName(disk.path)} of ${vm.name}`,
-    done: (result: unknown) =>
-      `the disk is at ${path}; the old file is ${isDeleted ? fateOf(result) : "kept"}${warningOf(result)}`,
+    done: (result: unknown, warning: string) =>
+      [
+        `the disk is at ${path}; the old file is ${isDeleted ? fateOf(result) : "kept"}`,
+        ...allWarnings(result, warning),
+      ].join("; "),
     begun: "moving the disk",
   };
   if (input.flag("dry-run")) return await dryRun(context, cluster, change);

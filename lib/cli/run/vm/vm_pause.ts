@@ -13,7 +13,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     vm,
     title: `Pausing ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/runstate/pause", { uuid: vm.uuid }),
-    done: () => "paused",
+    done: (_result, warning) => `paused${warning && `; ${warning}`}`,
     begun: "pausing",
   }));
 }

@@ -120,7 +120,7 @@ export async function sync(context: Context, input: Input): Promise<ExitCode> {
     vm,
     title: `Updating the replica of ${vm.name}`,
     ...requestFor("POST /replicas/{uuid}/sync", { uuid: vm.uuid }),
-    done: (result) => `replica updated, ${bytesText(sentOf(result))} sent`,
+    done: (result, warning) => withWarning(`replica updated, ${bytesText(sentOf(result))} sent`, warning),
     details: (result) => ({ sent: result === undefined ? null : sentOf(result) }),
     begun: "updating",
   }));
