@@ -52,7 +52,11 @@ export function withoutScsiThreads(xml: string, targets: readonly string[]): str
     if (attribute(controller, "type") !== "scsi" || !indexes.includes(attribute(controller, "index"))) {
       continue;
     }
-    controller.child("driver")?.set("iothread", undefined);
+    const driver = controller.child("driver");
+    if (attribute(driver, "iothread") === undefined) continue;
+    driver?.set("iothread", undefined);
+    // That is the default. libvirt drops an empty `<driver>`, and then takes it for other hardware.
+    driver?.set("ioeventfd", attribute(driver, "ioeventfd") ?? "on");
   }
   return document.print();
 }
