@@ -470,7 +470,7 @@ export const PROBLEM_CODES = {
   vm_crashed: [
     "critical",
     "VM has crashed",
-    msg`Run [virtx vm start], or [virtx vm stop] if it is to stay off`,
+    msg`Run [virtx vm start], or keep it off with [virtx vm stop]`,
   ],
   vm_defined_twice: [
     "critical",
