@@ -111,7 +111,7 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
     await desk.must("virtx vm backup db");
     const copy = (await desk.must("virtx backup restore db --name copy --live --bandwidth 1MiB -q")).trim();
     const id = (await desk.must(`virtx operation list --vm ${copy} --state running -o name`)).trim();
-    await desk.shows(`virsh blockjob ${copy} vda --info`, /Block Pull/);
+    await desk.shows(`virsh blockjob ${copy} vda --info 2>&1`, /Block Pull/);
     await desk.shows("virtx vm get copy", /on storage, of 64 MiB/);
     await desk.must(`kill -KILL $(cat /run/libvirt/qemu/${copy}.pid)`);
     assert.match(
