@@ -37,8 +37,8 @@ export function withoutThrottledThreads(xml: string): string {
 }
 
 /**
- * Takes the I/O threads from the virtio-scsi controllers of these disks, which the guest does not notice. Such
- * a disk is in its thread while a migration copies into it (`qemu_nbd_iothread`). One on virtio-blk only
+ * Takes the I/O threads from the virtio-scsi controllers of these disks, which the guest does not notice.
+ * Such a disk is in its thread while a migration copies into it (`qemu_nbd_iothread`). One on virtio-blk only
  * moves there when the guest runs.
  * @param targets libvirt's names of the disks
  */

@@ -30,8 +30,8 @@ export interface IdleDisksOptions {
 
 /**
  * Measures the disks of the VMs that are off: each VM once after its last change or run. libvirt could tell
- * the sizes, but would hang if the storage does (see allDomainStats). Disks that are being filled are measured
- * after each sample, because libvirt may then report no sizes (see libvirt/statistics_block.ts).
+ * the sizes, but would hang if the storage does (see allDomainStats). Disks that are being filled are
+ * measured after each sample, because libvirt may then report no sizes (see libvirt/statistics_block.ts).
  */
 export class IdleDisks implements Disposable {
   readonly #o: IdleDisksOptions;
