@@ -60,6 +60,7 @@ Deno.test("unknown fields of a newer host are dropped, and unknown enum values a
   assert.deepEqual(readAs("TrashedFile", { path: "/a", state: "new", more: 1 }), {
     path: "/a",
     state: "new",
+    unseen: undefined,
   });
   assert.partialDeepStrictEqual(readAs("VmRunstate", { runstate: 99, cstate: 99, host: "h" }), {
     runstate: Runstate.none,

@@ -21,6 +21,7 @@ const WITHOUT_ASSOCIATIONS: Readonly<Record<string, string>> = {
   launch: "it only creates VMs",
   notifications: "its targets select problems, not VMs",
   search: "it only reads",
+  snapshot_files: "it only reads",
   snapshot_list: "it only reads",
   support_bundle: "it only reads",
   teams: "the core lists the teams and scopes that have a VM",
@@ -59,8 +60,8 @@ Deno.test("every feature says what it has for a VM, or is known to have nothing"
 });
 
 Deno.test("every kind of object that refers to VMs has a provider of associations", () => {
-  // The filters of a notification target take the codes of problems.
-  assert.deepEqual(SERVER_FEATURES.flatMap(unaccounted), ["notify"]);
+  // The filters of a notification target take the codes of problems. A vault selects VMs of another cluster.
+  assert.deepEqual(SERVER_FEATURES.flatMap(unaccounted), ["notify", "vaults"]);
   const withoutProviders = SERVER_FEATURES.flatMap(({ objectKinds = [] }) => unaccounted({ objectKinds }));
   for (
     const kind of ["backup-jobs", "snapshot-jobs", "firewalls", "port-forwards", "remotes", "replications"]

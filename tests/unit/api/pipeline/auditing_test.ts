@@ -21,6 +21,7 @@ const BOSS: User = { kind: "user", name: "boss", role: "admin" };
 const access = {
   userOf: (token: string) => [CI, BOSS].find(({ name }) => name === token),
   learn: () => undefined,
+  list: { current: { number: 1 } },
 } as unknown as AccessUseCases;
 
 interface Audited extends ApiFixture {
