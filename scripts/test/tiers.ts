@@ -27,6 +27,7 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/replication/replication",
   "features/report/vault",
   "features/search/notes",
+  "features/snapshot_files/running_guest",
   "features/snapshot_jobs/snapshot_jobs",
   "features/snapshot_list/sizes",
   "features/support_bundle/bundle",

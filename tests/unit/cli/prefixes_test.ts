@@ -167,6 +167,8 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
     const overrides = flags.filter(({ name }) => name === "yes" || name === "force").map(({ name }) =>
       `--${name}`
     );
+    // Where guestfish is installed, reading the snapshot x would boot its appliance.
+    const otherWord = command === "snapshot files" ? "absent" : "x";
     const found: string[] = [];
     for (const slot of slots) {
       const needsSelector = command === "vm replicate" && slot.name === "exclude";
@@ -176,7 +178,7 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
           needsSelector ? "--selector name=web --to b" : "",
           ...args.filter(({ optional, kind }) => !optional || kind in names && !needsSelector)
             .map((arg) =>
-              arg === slot ? value : WORDS[arg.name] ?? names[arg.kind] ?? arg.choices?.[0] ?? "x"
+              arg === slot ? value : WORDS[arg.name] ?? names[arg.kind] ?? arg.choices?.[0] ?? otherWord
             ),
           "value" in slot ? `--${slot.name} ${value}` : "",
           command === "backup restore" && slot.name === "host" ? "--name new --yes" : FLAGS[command] ?? "",

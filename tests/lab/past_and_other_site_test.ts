@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Getting data back beside a running guest, and at a site that lacks its networks. */
 import assert from "node:assert/strict";
-import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { seededRandom } from "../../../support/virtual_time.ts";
-import { KnownVm } from "../../support/known_vm.ts";
-import { LabCluster } from "../../support/lab_cluster.ts";
-import { TestLab } from "../../support/test_lab.ts";
+import { dependentSteps } from "../support/dependent_steps.ts";
+import { seededRandom } from "../support/virtual_time.ts";
+import { KnownVm } from "./support/known_vm.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { TestLab } from "./support/test_lab.ts";
 
 Deno.test("a running VM's past is read without a trace in its files", async (t) => {
   const step = dependentSteps(t);
