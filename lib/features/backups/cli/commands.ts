@@ -159,7 +159,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
   {
     path: ["backup", "untrack"],
     safety: "harmless",
-    summary: "Remove the dirty bitmaps of backups from the disks of VMs",
+    summary: "Stop tracking changes for backups, so that disks have no dirty bitmaps",
     description: "QEMU cannot revert a file with a bitmap to an internal snapshot, such as one of virsh. " +
       "The backups stay. The bitmaps of a replication stay until replica delete.\n\n" +
       "Cost: the next backup is full.",

@@ -90,6 +90,7 @@ const COUNTERPARTS: Record<string, readonly string[]> = {
 const WITHOUT_COUNTERPART = {
   "the same command undoes it": ["vm migrate", "vm replicate", "vm switchover", "vm hand-over"],
   "a selector finds no deleted VM; trash restore takes several names": ["vm delete"],
+  "the next backup undoes it": ["backup untrack"],
 };
 
 Deno.test("a command takes a selector wherever its counterpart does", () => {
