@@ -145,7 +145,7 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
   await t.step("a partial backup is marked, and a restore names the latest complete one", async () => {
     await must("vm create --name db --memory 64MiB --disk size=1MiB --disk size=1MiB");
     const complete = await backUp("db");
-    const partial = await backUp("db --exclude disk1.qcow2");
+    const partial = await backUp("db --exclude disk1.qcow2 --incremental");
     const text = new RegExp(
       `partial: it lacks /vms/ds/db/disk1.qcow2; the latest complete backup is ${complete}`,
     );
