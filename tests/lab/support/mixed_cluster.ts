@@ -101,7 +101,11 @@ export async function sharesCluster(t: Deno.TestContext, release: string, commit
       "virtx vm update tuned --description kept && virtx snapshot delete tuned one --yes && has tuned 0 4",
       "virtx vm migrate tuned --host virt1",
     );
-    assert.match(await one.must("virtx vm modernize tuned"), /up to date/);
+    // Only windows11 gets a generation ID from the start. The release has taken nothing else away.
+    assert.equal(
+      await one.must("virtx vm modernize tuned"),
+      "tuned: done: add a generation ID, by which Windows notices a revert or a restore\n",
+    );
     assert.doesNotMatch(await one.must("virtx vm export tuned"), /queues/);
   });
 
