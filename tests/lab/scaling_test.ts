@@ -108,6 +108,13 @@ Deno.test("the routes of replication, vaults and adoption do not scan the VMs of
         "visitors",
         () => askAsHost(desk.host, desk.host, { method: "POST", path: "/replication/visitors", body }),
       );
+      // The host that a remote asks sends this to the one that has the visitor's browser session.
+      const check = {
+        method: "POST",
+        path: "/replication/browser-sessions",
+        body: JSON.stringify({ logins: [] }),
+      };
+      await count("sessions of visitors", () => askAsHost(desk.host, desk.host, check));
     }
     if (line !== "replica verify web") continue;
     // A host sends these to another host of its cluster that has the VM.
