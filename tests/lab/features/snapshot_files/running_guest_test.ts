@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** libguestfs takes minutes without KVM, so this checks the disk that it is given. A long test reads files. */
+/** libguestfs is slow without KVM, so this checks the disk that it is given. A long test reads files. */
 import assert from "node:assert/strict";
 import { CliHost } from "../../support/cli_host.ts";
 import { LabCluster } from "../../support/lab_cluster.ts";
