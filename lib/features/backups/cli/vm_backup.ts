@@ -41,14 +41,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       body: { ...options, exclude: excluded.get(vm.uuid) },
     }),
     done: (result, warning) =>
-      (result === undefined ? "backed up" : told(readAs("Backup", result))) + (warning && `; ${warning}`),
+      (result === undefined ? "backed up" : summaryOf(readAs("Backup", result))) +
+      (warning && `; ${warning}`),
     details: (result) => ({ backup: result === undefined ? null : readAs("Backup", result).name }),
     begun: "backing up",
   }));
 }
 
 /** "backup 20261226-153000, 12 MiB; data.raw in full: only qcow2 files record their changes". */
-function told(backup: Backup): string {
+function summaryOf(backup: Backup): string {
   const { name, disks } = backup;
   const reasons = Map.groupBy(disks.filter(({ parent }) => parent === ""), ({ why }) => why);
   const full = [...reasons].map(([why, some]) =>

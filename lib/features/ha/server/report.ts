@@ -117,7 +117,7 @@ export class Report {
           ...withFields("next", next),
         };
       };
-      const told = this.#unlessOff(uuid, state.vms.get(uuid));
+      const verdict = this.#unlessOff(uuid, state.vms.get(uuid));
       if (flaw !== undefined) {
         const shown = unprotected(
           flaw,
@@ -125,36 +125,36 @@ export class Report {
         );
         yield { ...shown, host: shownOn ?? this.#o.self, desired: "stopped", policy: DEFAULT_OWNER_POLICY };
       }
-      if (record === undefined || told === undefined) continue;
+      if (record === undefined || verdict === undefined) continue;
       const { desired, policy, restarted, unfit } = record;
-      const failed = told.state === "waiting" || told.state === "blocked" ? failure(uuid) : undefined;
-      const isStopping = told.state === "unprotected" && desired === "stopped";
+      const failed = verdict.state === "waiting" || verdict.state === "blocked" ? failure(uuid) : undefined;
+      const isStopping = verdict.state === "unprotected" && desired === "stopped";
       const next = isStopping
         ? {
           what: msg`it stays off once it stops; undo that with
           [virtx ha enable ${mention.vm(name, uuid)}]`,
         }
-        : told.next;
+        : verdict.next;
       const damage = desired === "running" ? unreadable.get(uuid) : undefined;
-      const outdated = told.state === "running" ? tooOld(this.#o, record.host) : undefined;
+      const outdated = verdict.state === "running" ? tooOld(this.#o, record.host) : undefined;
       const shown = damage !== undefined
         ? this.#shown(uuid, name, {
-          ...told,
+          ...verdict,
           state: "blocked",
           why: damage,
           next: { what: msg`it is not restarted until that can be read` },
         })
-        : told.state === "running" && unfit !== undefined
+        : verdict.state === "running" && unfit !== undefined
         ? unprotected(messageAt(record, "unfit"), msg`no other host restarts it`)
         : this.#shown(uuid, name, {
-          ...told,
+          ...verdict,
           ...next && { next },
           why: joined(
             [
-              told.why,
+              verdict.why,
               failed ?? [],
               outdated ? `${outdated}, and does not report if this one has ended` : [],
-              reduced(told, policy),
+              reduced(verdict, policy),
             ].flat(),
             "; ",
           ),

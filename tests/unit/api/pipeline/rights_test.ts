@@ -11,7 +11,7 @@ import { AccessHosts } from "../../access/support/access_hosts.ts";
 const BLUE = { name: "team", value: "blue" };
 const GREEN = { name: "team", value: "green" };
 
-/** `owner` has a VM of team blue and changes the list. `stale` only reads that when it is told to. */
+/** `owner` has a VM of team blue and changes the list. `stale` only reads that on request. */
 async function twoHosts(grant: Partial<TokenRequest>) {
   await using held = new AsyncDisposableStack();
   const lists = held.use(await AccessHosts.create());

@@ -167,7 +167,7 @@ Deno.test("an off-site backup counts only if it is known to have all disks", asy
 const DATA = { ...SMALL_VMDEF.osdisk, path: "/vms/ds/data.qcow2" };
 const SKIPPING = { vmdef: { ...SMALL_VMDEF, disks: [{ ...DATA, skip_backup: true }] } };
 
-/** All that a reader is told, without times. */
+/** The whole report, without times. */
 async function claimsOf(answers: Readonly<Record<string, unknown>>): Promise<string> {
   const report = await reportOf(answers);
   const { newest, immutable, drill } = report.vms[0] ?? assert.fail();
