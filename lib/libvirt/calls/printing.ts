@@ -9,12 +9,16 @@ import type { Domain, StateReason } from "../bindings/domain.ts";
 const MOMENT_MS = 500;
 /** The pause between two looks at a busy domain. */
 const PAUSE_MS = 100;
+/** If every job that is seen during this time is younger than it, the first of them has ended. */
+const SHORT_JOB_MS = 300;
 
 /** Why libvirt cannot print a domain at the moment, for messages. */
 export interface Occupation {
   readonly reason: string;
   /** Whether it takes longer than a moment. */
   readonly lasts: boolean;
+  /** For how long the job or the call to QEMU has run, in ms. */
+  readonly ageMs?: number;
 }
 
 /** Whether this libvirt only prints a domain when no other job runs on it. */
@@ -25,6 +29,9 @@ export function printsUnderJob({ driver, version }: { driver: string; version: n
 /**
  * Prints the domain, or returns the reason why libvirt would make the caller wait. In that case libvirt is
  * not asked.
+ *
+ * A domain that other programs query without a pause is never idle, but each of their jobs is short. So the
+ * call queues behind them once they have kept following each other for a moment.
  * @param patienceMs how long to wait for a busy domain
  */
 export async function printUnlessOccupied(
@@ -32,11 +39,18 @@ export async function printUnlessOccupied(
   print: (domain: Domain) => Promise<string>,
   patienceMs: number = MOMENT_MS,
 ): Promise<string | Occupation> {
-  const deadline = performance.now() + patienceMs;
+  const began = performance.now();
+  /** Since when only short jobs have been seen. */
+  let shortJobsSince: number | undefined;
   for (;;) {
     const occupation = await occupationOf(domain, patienceMs);
     if (occupation === undefined) return await print(domain);
-    if (occupation.lasts || performance.now() >= deadline) return occupation;
+    if (occupation.lasts) return occupation;
+    const now = performance.now();
+    const isShort = occupation.ageMs !== undefined && occupation.ageMs < SHORT_JOB_MS;
+    shortJobsSince = isShort ? shortJobsSince ?? now : undefined;
+    if (shortJobsSince !== undefined && now - shortJobsSince >= SHORT_JOB_MS) return await print(domain);
+    if (now - began >= patienceMs) return occupation;
     await delay(PAUSE_MS);
   }
 }
@@ -58,12 +72,13 @@ async function occupationOf(domain: Domain, patienceMs: number): Promise<Occupat
   const control = await domain.control().catch(ignoring("refused")); // it may have ended meanwhile
   switch (control?.state) {
     case ControlState.job:
-      return { reason: "libvirt is busy with it", lasts: false };
+      return { reason: "libvirt is busy with it", lasts: false, ageMs: control.ms };
     case ControlState.occupied: {
       const seconds = Math.round(control.ms / 1000);
       return {
         reason: `its QEMU has not answered libvirt for ${seconds} s`,
         lasts: control.ms >= patienceMs,
+        ageMs: control.ms,
       };
     }
     default:

@@ -1,0 +1,35 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { ControlState, DomainState } from "../../../lib/libvirt/bindings/constants.ts";
+import { printUnlessOccupied } from "../../../lib/libvirt/calls/printing.ts";
+
+const XML = "<domain/>";
+
+/** Prints a running domain whose control state depends on the time since the first query. */
+function print(controlAfter) {
+  let began;
+  const domain = {
+    state: () => Promise.resolve({ state: DomainState.running, reason: 0 }),
+    control: () => {
+      began ??= performance.now();
+      return Promise.resolve(controlAfter(performance.now() - began));
+    },
+  };
+  return printUnlessOccupied(domain, () => Promise.resolve(XML));
+}
+
+Deno.test("a domain that is queried without a pause is printed", async () => {
+  for (const state of [ControlState.occupied, ControlState.job]) {
+    assert.equal(await print(() => ({ state, ms: 5 })), XML);
+  }
+});
+
+Deno.test("a domain whose QEMU has just stopped answering is not printed", async () => {
+  const result = await print((ms) => ({ state: ControlState.occupied, ms: ms + 50 }));
+  assert.match(result.reason, /its QEMU has not answered libvirt/);
+});
+
+Deno.test("a domain with one long job is not printed", async () => {
+  const result = await print((ms) => ({ state: ControlState.job, ms: ms + 2000 }));
+  assert.equal(result.reason, "libvirt is busy with it");
+});
