@@ -43,13 +43,14 @@ export async function printUnlessOccupied(
   /** Since when only short jobs have been seen. */
   let shortJobsSince: number | undefined;
   for (;;) {
+    const asked = performance.now();
     const occupation = await occupationOf(domain, patienceMs);
     if (occupation === undefined) return await print(domain);
     if (occupation.lasts) return occupation;
     const now = performance.now();
     const isShort = occupation.ageMs !== undefined && occupation.ageMs < SHORT_JOB_MS;
     shortJobsSince = isShort ? shortJobsSince ?? now : undefined;
-    if (shortJobsSince !== undefined && now - shortJobsSince >= SHORT_JOB_MS) return await print(domain);
+    if (shortJobsSince !== undefined && asked - shortJobsSince >= SHORT_JOB_MS) return await print(domain);
     if (now - began >= patienceMs) return occupation;
     await delay(PAUSE_MS);
   }
