@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Part of `deno task check`: finds type errors, floating promises, messages without their fields, exports
- * that nobody imports, files without licence, comments that are too wide, and new names with home-made words.
+ * Part of `deno task check`: finds type errors, floating promises, messages without their fields,
+ * decisions by a message's wording, exports that nobody imports, files without licence, comments that are too
+ * wide, and new names with home-made words.
  * Deno's linter looks at single files without types, so this uses TypeScript's compiler. It stands in for
  * `deno check`, which would compute all types a second time.
  *
@@ -20,6 +21,7 @@ import { findUnusualNames } from "./check/words.ts";
 import { ROOT } from "./paths.ts";
 import { print } from "./progress.ts";
 import { readSourceTree } from "./test/source_tree.ts";
+import { proseDecisions, READS_PROSE } from "./check/prose.ts";
 
 const FIXTURE = "tests/fixtures/promises.ts";
 /** Marks the lines of the fixture on which something must be found. */
@@ -69,6 +71,7 @@ for (const { checker, files } of programs) {
     if (!path.startsWith("lib/")) continue;
     faults.push(...flattened.in(file).map((node) => `${path}:${lineOf(file, node)}: ${FLATTENED}`));
     faults.push(...flattened.comparedIn(file).map((node) => `${path}:${lineOf(file, node)}: ${COMPARED}`));
+    faults.push(...proseDecisions(file, path).map((node) => `${path}:${lineOf(file, node)}: ${READS_PROSE}`));
     faults.push(
       ...undeclaredMessages(file, path).map((node) => `${path}:${lineOf(file, node)}: ${UNDECLARED}`),
     );

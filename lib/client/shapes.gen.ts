@@ -232,7 +232,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   MappingListItem: { name: "string", kind: "string", source: "string", identity: "string", problem: "string?" },
   MemoryBudget: { capacity: "number", reserve: "number", headroom: "number", dormant: "number", available: "number" },
   MessageCommand: { index: "number", text: "string", args: "string[]", uuid: "string?", scope: "string?" },
-  MessageFields: { subjects: "MessageSubject[]", commands: "MessageCommand[]", complete: "boolean", undeclared: "MessageSpan[]?" },
+  MessageFields: { subjects: "MessageSubject[]", commands: "MessageCommand[]", complete: "boolean", undeclared: "MessageSpan[]?", codes: "string[]?", heading: "number?" },
   MessageSpan: { index: "number", length: "number" },
   MessageSubject: { kind: "string", name: "string", uuid: "string?" },
   MigrationInfo: { state: "MigrationState", progress: "MigrationInfoProgress", source: "string", target: "string", ts: "number", te: "number", reason: "string", reason_fields: "MessageFields?" },

@@ -298,7 +298,7 @@ export interface MappingList { readonly items: readonly MappingListItem[] }
 export interface MappingListItem { readonly name: string; readonly kind: "pci" | "usb" | "mdev" | "directory"; readonly source: string; readonly identity: string; readonly problem?: string | undefined }
 export interface MemoryBudget { readonly capacity: number; readonly reserve: number; readonly headroom: number; readonly dormant: number; readonly available: number }
 export interface MessageCommand { readonly index: number; readonly text: string; readonly args: readonly string[]; readonly uuid?: string | undefined; readonly scope?: string | undefined }
-export interface MessageFields { readonly subjects: readonly MessageSubject[]; readonly commands: readonly MessageCommand[]; readonly complete: boolean; readonly undeclared?: readonly MessageSpan[] | undefined }
+export interface MessageFields { readonly subjects: readonly MessageSubject[]; readonly commands: readonly MessageCommand[]; readonly complete: boolean; readonly undeclared?: readonly MessageSpan[] | undefined; readonly codes?: readonly string[] | undefined; readonly heading?: number | undefined }
 export interface MessageSpan { readonly index: number; readonly length: number }
 export interface MessageSubject { readonly kind: string; readonly name: string; readonly uuid?: string | undefined }
 export interface MigrationInfo { readonly state: MigrationState; readonly progress: MigrationInfoProgress; readonly source: string; readonly target: string; readonly ts: number; readonly te: number; readonly reason: string; readonly reason_fields?: MessageFields | undefined }

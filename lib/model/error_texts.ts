@@ -5,10 +5,14 @@
  */
 import { VirtxError } from "./error.ts";
 import { type MessageLike, msg, safe } from "./message.ts";
+import { coded } from "./message_codes.ts";
 
 /** @param verb what cannot be done to the VM: "start", "get the run state of" */
 export function unknownVm(uuid: string, verb: string): VirtxError {
-  return new VirtxError("no_such_vm", msg`Cannot ${safe(verb)} VM ${uuid}: there is no such VM`);
+  return new VirtxError(
+    "no_such_vm",
+    coded("no_such_vm", msg`Cannot ${safe(verb)} VM ${uuid}: there is no such VM`),
+  );
 }
 
 /** @param what cannot be done: "get host 1c9f…" */

@@ -45,6 +45,10 @@ export interface MessageFields {
   readonly complete: boolean;
   /** Those plain strings, in their order. Without it, all of a text that is not complete is one. */
   readonly undeclared?: readonly MessageSpan[] | undefined;
+  /** What it says, for programs: see message_codes.ts. A flag that it suggests is a code too. */
+  readonly codes?: readonly string[] | undefined;
+  /** The length of its beginning that says what could not be done, without the reason. */
+  readonly heading?: number | undefined;
 }
 
 /** A plain string is a message that declares nothing. */
@@ -67,9 +71,14 @@ export class Message implements MessageFields {
   readonly commands: readonly MessageCommand[];
   readonly complete: boolean;
   readonly undeclared: readonly MessageSpan[];
+  readonly codes: readonly string[];
+  readonly heading: number | undefined;
 
   /** Drops the commands and spans that the text lacks, for example because it was truncated. */
-  constructor(text: string, { subjects, commands, complete, undeclared }: MessageFields = UNDECLARED) {
+  constructor(text: string, fields: MessageFields = UNDECLARED) {
+    const { subjects, commands, complete, undeclared, codes = [], heading } = fields;
+    this.codes = codes;
+    this.heading = heading && Math.min(heading, text.length);
     this.text = text;
     this.subjects = subjects;
     this.commands = commands.filter((command) => text.startsWith(command.text, command.index));
@@ -85,11 +94,12 @@ export class Message implements MessageFields {
 
   /** Undefined if it declares nothing. */
   get fields(): MessageFields | undefined {
-    const { text, subjects, commands, complete, undeclared } = this;
-    if (complete) return { subjects, commands, complete };
-    const isPlain = subjects.length + commands.length === 0 &&
+    const { text, subjects, commands, complete, undeclared, codes, heading } = this;
+    const meaning = { ...codes.length > 0 && { codes }, ...heading && { heading } };
+    if (complete) return { subjects, commands, complete, ...meaning };
+    const isPlain = subjects.length + commands.length + codes.length === 0 &&
       (text === "" || undeclared[0]?.length === text.length);
-    return isPlain ? undefined : { subjects, commands, complete, undeclared };
+    return isPlain ? undefined : { subjects, commands, complete, undeclared, ...meaning };
   }
 
   truncated(length: number): Message {
@@ -106,7 +116,8 @@ export class Message implements MessageFields {
     const commands = this.commands.filter(({ index }) => index >= start.length)
       .map((command) => ({ ...command, index: command.index - start.length }));
     const complete = undeclared.length === 0;
-    return new Message(this.text.slice(start.length), { ...this, commands, undeclared, complete });
+    const heading = start === "" ? this.heading : undefined;
+    return new Message(this.text.slice(start.length), { ...this, commands, undeclared, complete, heading });
   }
 
   toString(): string {
@@ -147,6 +158,10 @@ type Value = MessageLike | Mention | number | undefined | readonly string[];
 
 /** These only count in the literal parts of a template, so no value can open or close a command. */
 const DELIMITER = /(\[(?:remote |any )?virtx |\])/;
+const FLAG = /(?<![^\s(])--[a-z][a-z-]*/g;
+/** These open and close a heading, as brackets do a command. */
+const HEADING_START = "Cannot ";
+const HEADING_END = ": ";
 /** A long template continues on the next line of the source, indented. */
 const LINE_BREAK = /\n +/g;
 
@@ -160,6 +175,8 @@ const LINE_BREAK = /\n +/g;
  * `[remote virtx …]` is for another cluster, and `[any virtx …]` is not about the message's own VM. A value
  * in a command stays within one argument, and is quoted if a shell would misread it. A line break with
  * its indentation is one space.
+ *
+ * A template that begins with `Cannot ` has a heading, up to its colon. Each flag in a template is a code.
  *
  * The noun before a plain string declares it, as in `snapshot "${name}"`; see message_nouns.ts. Any other
  * plain string is undeclared, and a private scope only reads it if the user knows it anyway.
@@ -184,7 +201,25 @@ export function msg(literals: TemplateStringsArray, ...values: readonly Value[])
     if (command === undefined) parts.push(partOf(value, parts.at(-1)?.text));
     else command.addValue(value);
   }
-  return joined(command === undefined ? parts : [...parts, command.build()], "");
+  if (command !== undefined) parts.push(command.build());
+  const whole = joined(parts, "");
+  const flags = literals.flatMap((literal) => literal.match(FLAG) ?? []);
+  const heading = literals[0]?.startsWith(HEADING_START) || whole.heading ? headingOf(parts) : undefined;
+  if (flags.length === 0 && heading === whole.heading) return whole;
+  return new Message(whole.text, { ...whole, codes: [...new Set([...whole.codes, ...flags])], heading });
+}
+
+/** The length up to the first colon that is not part of a name. */
+function headingOf(parts: readonly Message[]): number {
+  let length = 0;
+  for (const { text, subjects, heading } of parts) {
+    if (length === 0 && heading !== undefined && heading < text.length) return heading;
+    const masked = subjects.reduce((rest, { name }) => rest.replaceAll(name, "_".repeat(name.length)), text);
+    const end = masked.indexOf(HEADING_END);
+    if (end >= 0) return length + end;
+    length += text.length;
+  }
+  return length;
 }
 
 function declared(text: string, subject?: MessageSubject): Message {
@@ -258,16 +293,21 @@ export function joined(messages: readonly MessageLike[], separator: string): Mes
   const subjects = new Map<string, MessageSubject>();
   const commands: MessageCommand[] = [];
   const undeclared: MessageSpan[] = [];
+  const codes = new Set<string>();
+  let heading: number | undefined;
   let text = "";
   for (const [at, part] of messages.map(Message.from).entries()) {
     if (at > 0) text += separator;
+    if (text === "") heading = part.heading;
+    for (const code of part.codes) codes.add(code);
     for (const one of part.subjects) subjects.set(`${one.kind} ${one.uuid} ${one.name}`, one);
     for (const one of part.commands) commands.push({ ...one, index: one.index + text.length });
     for (const one of part.undeclared) undeclared.push({ ...one, index: one.index + text.length });
     text += part.text;
   }
   const complete = undeclared.length === 0;
-  return new Message(text, { subjects: [...subjects.values()], commands, complete, undeclared });
+  const fields = { subjects: [...subjects.values()], commands, complete, undeclared };
+  return new Message(text, { ...fields, codes: [...codes], heading });
 }
 
 /**
@@ -275,8 +315,8 @@ export function joined(messages: readonly MessageLike[], separator: string): Mes
  * spells elsewhere, such as a verb, and for the results of code that knows only the request and its VM.
  */
 export function safe(message: MessageLike): Message {
-  const { text, subjects, commands } = Message.from(message);
-  return new Message(text, { subjects, commands, complete: true });
+  const given = Message.from(message);
+  return new Message(given.text, { ...given, complete: true });
 }
 
 /** The messages of issues or obstacles in one. */
@@ -351,7 +391,16 @@ export function parseFields(json: unknown): MessageFields {
   const isIntact = Array.isArray(listed) && listed.length === subjects.length;
   if (!isIntact) return { subjects, commands, complete: false };
   const undeclared = parseSpans(fields.raw("undeclared"));
-  return { subjects, commands, complete: fields.raw("complete") === true, ...undeclared && { undeclared } };
+  const codes = [fields.raw("codes")].flat().filter((code) => typeof code === "string");
+  const heading = fields.number("heading") ?? 0;
+  return {
+    subjects,
+    commands,
+    complete: fields.raw("complete") === true,
+    ...undeclared && { undeclared },
+    ...codes.length > 0 && { codes },
+    ...Number.isInteger(heading) && heading > 0 && { heading },
+  };
 }
 
 /** Undefined unless there are some, in their order and without overlaps. */

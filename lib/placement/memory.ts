@@ -6,6 +6,7 @@ import { headroomOf } from "../model/cluster/memory_budget.ts";
 import type { MigrationObstacle } from "../model/vm.ts";
 import { ceilSize, floorSize } from "../model/sizes.ts";
 import type { Demand } from "./facts.ts";
+import { coded } from "../model/message_codes.ts";
 
 type MemoryDemand = Pick<Demand, "memoryMiB" | "hugepages" | "isDormant" | "ignoresMemory">;
 
@@ -45,7 +46,7 @@ export function memoryObstacle(
     : msg`${needed}, ${floorSize(headroomMiB)} available`;
   return {
     code: vm.hugepages ? "hugepages" : "memory",
-    ...withFields("message", message),
+    ...withFields("message", coded("memory_shortage", message)),
     ...isOverridden(vm) && { soft: true },
   };
 }
@@ -62,5 +63,9 @@ export function residentObstacle(
   const message = msg`not enough memory: the guest uses ${ceilSize(usedMiB)}, ${
     floorSize(availableMiB)
   } available`;
-  return { code: "memory", ...withFields("message", message), ...isOverridden(guest) && { soft: true } };
+  return {
+    code: "memory",
+    ...withFields("message", coded("memory_shortage", message)),
+    ...isOverridden(guest) && { soft: true },
+  };
 }

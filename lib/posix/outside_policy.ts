@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** When a call to a server outside the cluster is given up, and when it is repeated. */
 import { VirtxError } from "../model/error.ts";
-import { isConnectFailure, reasonOf } from "./reason.ts";
+import { isConnectFailure, isLasting, reasonOf } from "./reason.ts";
+import { coded, hasCode } from "../model/message_codes.ts";
 
 /** Somebody may be waiting, and the address may simply be wrong. */
 const PAUSES_MS: readonly number[] = [250, 1_000];
@@ -10,9 +11,6 @@ export const RESUME_PAUSES_MS: readonly number[] = [250, 1_000, 4_000, 10_000, 1
 /** Each takes a whole time limit. */
 const SILENT_ATTEMPTS = 2;
 const TRANSIENT_STATUSES: readonly number[] = [408, 429, 500, 502, 503, 504];
-/** Reasons that another connection would only repeat. */
-const PERMANENT =
-  /certificate|does not speak|no common TLS|bad ports|redirect|proxy (refused|authentication)/i;
 
 /** There was no connection, so the server has not received the request. */
 export class ConnectFailure extends VirtxError {}
@@ -40,7 +38,7 @@ export class Retries {
     if (!this.#options.isIdempotent && !(failure instanceof ConnectFailure)) return undefined;
     const isTransient = failure.kind === "timeout"
       ? ++this.#silences < SILENT_ATTEMPTS
-      : failure.kind === "unreachable" && !PERMANENT.test(failure.message);
+      : failure.kind === "unreachable" && !hasCode(failure.detail, "lasting_failure");
     return isTransient ? this.#pausesMs.shift() : undefined;
   }
 
@@ -106,6 +104,7 @@ export class Attempt implements Disposable {
     if (cause instanceof VirtxError) return cause;
     // The runtime's reason repeats the URL, which may have a password or a token.
     const reason = reasonOf(cause).replace(/https?:\/\/[^\s)]+/g, "the server");
-    return new (isConnectFailure(cause) ? ConnectFailure : VirtxError)("unreachable", reason);
+    const message = isLasting(cause) ? coded("lasting_failure", reason) : reason;
+    return new (isConnectFailure(cause) ? ConnectFailure : VirtxError)("unreachable", message);
   }
 }

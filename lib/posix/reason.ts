@@ -73,12 +73,14 @@ export const NO_TLS = "it does not speak TLS: try http://";
 export const NOT_TRUSTED = "its certificate is not trusted";
 export const OTHER_NAMES = "its certificate is for other names";
 export const CA_AS_SERVER = `${NOT_TRUSTED}: it is that of a CA (CA:TRUE), not of a server`;
+const UNKNOWN_NAME = "the name is not known (DNS)";
+const HUNG_UP = "the server hung up";
 
 /** Messages of fetch, node:https and node:tls about connections, matched against the innermost cause. */
 const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
   [
     /failed to lookup address|dns error|name or service not known|no such host is known|ENOTFOUND|EAI_AGAIN/i,
-    "the name is not known (DNS)",
+    UNKNOWN_NAME,
   ],
   [
     /InvalidContentType|corrupt message|wrong version number/i,
@@ -106,9 +108,19 @@ const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
   ],
   [
     /connection closed before message completed|unexpected end of file|UnexpectedEof|end of file before message length|error reading a body/i,
-    "the server hung up",
+    HUNG_UP,
   ],
 ];
+
+/** The runtime's words for failures that another connection would only repeat. */
+const LASTING = /certificate|redirect|proxy authentication/i;
+
+/** Whether a connection has failed because of how the server or this host is set up. */
+export function isLasting(error: unknown): boolean {
+  const message = errorMessage(innermost(error));
+  const [, said] = CONNECTIONS.find(([pattern]) => pattern.test(message)) ?? [];
+  return said === undefined ? LASTING.test(message) : said !== UNKNOWN_NAME && said !== HUNG_UP;
+}
 
 /** The errno name behind an error of files, sockets or fetch, or undefined if there is none. */
 export function systemCode(error: unknown): string | undefined {

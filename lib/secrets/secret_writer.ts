@@ -11,6 +11,7 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { authorityKeyPair, decrypt, encrypt, newKeyPair } from "./encryption.ts";
 import { epochOf, type HostKey } from "./host_key.ts";
 import { readersIn, removalOf, type SecretReader, secretsIn, type StoredSecret } from "./stored_secrets.ts";
+import { coded } from "../model/message_codes.ts";
 
 /** Every host reads the list all the time, so it is kept small. */
 const SECRETS_MAX = 100, FENCE_DEVICES_MAX = 500;
@@ -66,7 +67,10 @@ export class SecretWriter {
       if (rival) {
         throw new VirtxError(
           "conflict",
-          msg`the secret "${rival.name}" is already for ${peerText(chap)}; update that one`,
+          coded(
+            "place_taken",
+            msg`the secret "${rival.name}" is already for ${peerText(chap)}; update that one`,
+          ),
         );
       }
       const [max, called] = fence ? [FENCE_DEVICES_MAX, "fence devices"] : [SECRETS_MAX, "secrets"];

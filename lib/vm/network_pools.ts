@@ -29,6 +29,7 @@ import type { Storage } from "../storage/host/storage.ts";
 import type { StoredPool } from "../storage/network_pools.ts";
 import type { PoolClients } from "./attach/pool_clients.ts";
 import type { DiskOwners } from "./ownership/disk_owners.ts";
+import { coded } from "../model/message_codes.ts";
 
 /** How often the guests are compared with their records. */
 const GUESTS_MS = 2_000;
@@ -127,7 +128,10 @@ export class NetworkPoolService implements Disposable {
       await network.keys.refresh();
       const id = await (await disks.native(pool.path)).probe(pool, key);
       if (network.all.some((known) => known.path === pool.path && known.id !== id)) {
-        throw new VirtxError("duplicate", msg`a pool of another storage has that name; forget it first`);
+        throw new VirtxError(
+          "duplicate",
+          coded("place_taken", msg`a pool of another storage has that name; forget it first`),
+        );
       }
       return await network.keys.set({ ...pool, id }, key, by, mode);
     });

@@ -34,6 +34,14 @@ export const MessageFieldsSchema = z.object({
   undeclared: z.array(SpanSchema).readonly().optional().openapi({
     description: "If it is not complete: the parts that may name more. By default all of it",
   }),
+  codes: z.array(z.string()).readonly().optional().openapi({
+    description:
+      "What it says, such as `migration_given_up`, and the flags that it suggests. Stable; later " +
+      "versions add codes. Missing up to version 0.6",
+  }),
+  heading: z.int().optional().openapi({
+    description: "The length of its beginning that says what could not be done. Missing up to version 0.6",
+  }),
 }).openapi("MessageFields", {
   description: "The text `x` as data, in `x_fields`. Missing if it declares nothing, as up to version 0.5",
 }).optional();

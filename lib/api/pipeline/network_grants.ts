@@ -14,7 +14,7 @@ import { isOnSameNetwork, matchNets } from "../../model/definition/same_devices.
 import { withKeptSettings } from "../../model/definition/settings.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type Message, msg, safe } from "../../model/message.ts";
+import { joined, mention, type Message, msg, safe } from "../../model/message.ts";
 import { NETWORK_NAME, networkOf } from "../../model/network.ts";
 import type { Net, Vmdef } from "../../model/vm.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
@@ -66,8 +66,10 @@ export class NetworkGrants {
     }
     if (refusal === undefined) return;
     const reason = refusal.detail.truncated(`${refusal.message}; `.indexOf("; "));
-    const removals = def.nets.filter((net) => !allowed.includes(net)).map(({ mac }) => `--remove-net ${mac}`);
-    throw new VirtxError("denied", msg`${reason}; ask an administrator, or use ${safe(removals.join(" "))}`);
+    const removals = def.nets.filter((net) => !allowed.includes(net)).map(({ mac }) =>
+      msg`--remove-net ${mention.value(mac)}`
+    );
+    throw new VirtxError("denied", msg`${reason}; ask an administrator, or use ${joined(removals, " ")}`);
   }
 
   /** The managed networks that a user may use, and the other grants. Those of the scope come first. */

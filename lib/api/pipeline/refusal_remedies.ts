@@ -8,6 +8,7 @@ import { messageAt } from "../../model/message.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { roleOf } from "./authorization.ts";
 import { type Exchange, hostHeader } from "./exchange.ts";
+import { errorDetail } from "../../model/error.ts";
 
 const PATH_SUBJECT = /^\/(vms|replicas|hosts)\/([0-9a-f-]{36})(?:\/|$)/;
 
@@ -23,7 +24,9 @@ export function withRemedies(
   if (response instanceof Promise) {
     return response.then((ready) => withRemedies(exchange, ready, areHostsCurrent));
   }
-  if (response.status < 400 || exchange.failure?.message.includes("virtx ") === false) return response;
+  if (response.status < 400) return response;
+  const { failure } = exchange;
+  if (failure && errorDetail(failure).commands.length === 0 && areHostsCurrent()) return response;
   const isRefusal = response.headers.get("content-type") === PROBLEM_JSON && response.body !== null;
   const isForUser = exchange.principal !== undefined && hostHeader(exchange, HEADERS.loop) === null;
   return isRefusal && isForUser ? extended(exchange, response, areHostsCurrent()) : response;

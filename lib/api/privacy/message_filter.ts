@@ -21,6 +21,8 @@ import {
   withListFields,
 } from "../../model/message.ts";
 import { type Term, termsIn } from "./undeclared_terms.ts";
+import { hasCode, headingOf } from "../../model/message_codes.ts";
+import { olderHeading, olderTextMentionsName, olderTextSays } from "../../model/older_texts.ts";
 
 /** What a filter needs to know beyond the user. */
 export interface MessageContext {
@@ -40,11 +42,7 @@ const MESSAGE_KEY = /^(detail|message|reason|remedy|warnings?|next|problems?|obs
 const DESCRIPTION_KEY = /^(why|what|waitsfor)$/;
 /** These describe hosts, pools or a team's own backup. A text in them is data unless it has fields. */
 const DESCRIPTIONS = /^(conditions|cordon|freeze|hosts|missing|test|unrestorable)$/;
-/** It only repeats the request, and must read the same for a hidden VM as for a missing one. */
-const NO_SUCH_VM = /^Cannot [^":]+: there is no such VM|^(Cannot .*: t|T)here is no VM [0-9a-f-]{36}$/;
 const UUIDS = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
-/** What could not be done. It names the object of the request, which need not exist. */
-const HEADING = /^Cannot .*?(?=: )|^Cannot [^:]*$/;
 
 const OTHER_VM = "a VM outside your scope is involved; ask an administrator";
 const NAME_TAKEN = "the name is already taken; choose another";
@@ -168,16 +166,17 @@ export class MessageFilter {
 
   #judged(message: Message, known: Known): string | undefined {
     const { text, subjects, undeclared } = message;
-    if (text === "" || NO_SUCH_VM.test(text)) return undefined;
+    if (text === "") return undefined;
     if (message.fields === undefined && !this.#areHostsCurrent()) return this.#screened(message, known);
-    const heading = HEADING.exec(text)?.[0] ?? "";
+    const heading = headingOf(message);
+    const missing = missingVmOf(message);
     const foreign = subjects.filter((subject) =>
-      !this.#isOwn(subject, known) && !this.#isRequested(subject, heading, known)
+      subject !== missing && !this.#isOwn(subject, known) && !this.#isRequested(subject, heading, known)
     );
     const hidden = undeclared.filter((span) => !this.#isKnown(textAt(text, span), known));
     if (foreign.length === 0) return hidden.length > 0 ? withHidden(text, hidden) : undefined;
     // The whole reason goes, since it may also have the other VM's host, disks or addresses.
-    const reason = reasonForOtherVm(text);
+    const reason = hasCode(message, "name_taken") ? NAME_TAKEN : OTHER_VM;
     const isHeadingSafe = heading !== "" && heading !== text &&
       !foreign.some(({ name, uuid = name }) => heading.includes(`"${name}"`) || heading.includes(uuid)) &&
       hidden.every(({ index }) => index >= heading.length);
@@ -200,11 +199,11 @@ export class MessageFilter {
 
   /** {@link replacementFor} a text without fields, by what looks like a name in it. */
   #screened({ text }: Message, known: Known): string | undefined {
-    if (NO_SUCH_VM.test(text)) return undefined;
-    const heading = HEADING.exec(text)?.[0] ?? "";
+    if (olderTextSays(text, "no_such_vm")) return undefined;
+    const heading = olderHeading(text);
     const placeholder = this.#undeclaredIn(text, heading, known);
     if (placeholder === undefined) return undefined;
-    const reason = placeholder === OTHER_VM ? reasonForOtherVm(text) : placeholder;
+    const reason = placeholder === OTHER_VM && olderTextMentionsName(text) ? NAME_TAKEN : placeholder;
     const isHeadingSafe = heading !== "" && heading !== text &&
       this.#undeclaredIn(heading, heading, reason === NAME_TAKEN ? NOTHING : known) === undefined;
     return isHeadingSafe ? `${heading}: ${reason}` : reason;
@@ -270,8 +269,10 @@ export class MessageFilter {
   }
 }
 
-function reasonForOtherVm(text: string): string {
-  return /\bnamed?\b/.test(text) ? NAME_TAKEN : OTHER_VM;
+/** It only repeats the request, and must read the same for a hidden VM as for a missing one. */
+function missingVmOf(message: Message): MessageSubject | undefined {
+  const [only, other] = message.subjects.filter(({ kind, name, uuid }) => kind === "vm" && name === uuid);
+  return only && !other && hasCode(message, "no_such_vm") ? only : undefined;
 }
 
 function textAt(text: string, { index, length }: MessageSpan): string {

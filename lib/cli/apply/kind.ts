@@ -16,6 +16,7 @@ export { diffFields } from "../definition/diff_fields.ts";
 import { remoteVmsOf } from "../../client/remote_vms.ts";
 import type { RemoteVm } from "../../model/api.gen.ts";
 import type { BatchedChange } from "../changes/batch_task.ts";
+import type { IgnoredChoice } from "../definition/existing_vm.ts";
 
 /** An object as files write it, without its kind and name. */
 export type Fields = Readonly<Record<string, unknown>>;
@@ -38,7 +39,8 @@ export interface Site {
   readonly audience?: Audience;
   readonly outages: Outages;
   readonly err: Context["err"];
-  readonly warn: (text: string) => void;
+  /** @param ignored what the file asks for in vain, if that is what it warns of */
+  readonly warn: (text: string, ignored?: IgnoredChoice) => void;
 }
 
 export async function openSite(context: Context, input: Input, warn: Site["warn"]): Promise<Site> {

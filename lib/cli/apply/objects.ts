@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type ApiRequest, requestFor, type Route } from "../../client/routes.ts";
-import { ignoring, VirtxError } from "../../model/error.ts";
+import { fieldIssue, ignoring, VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { once } from "../../std/once.ts";
 import { carryOut, type ChangeOptions } from "../changes/change.ts";
@@ -19,6 +19,7 @@ import {
 import { emptyKeys } from "./empty_keys.ts";
 import { grantsOfToday } from "./scopes.ts";
 import { KIND_SCHEMAS } from "./schema.gen.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /** An object as it was listed for the plan. */
 interface Listed {
@@ -129,7 +130,9 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
       const changes = diffFields(now, api.shown?.(wanted) ?? wanted);
       if (now && !api.remove) {
         requireNone(
-          changes.map(({ field, before }) => ({ field, message: `is "${before}", and cannot be changed` })),
+          changes.map(({ field, before }) =>
+            fieldIssue(field, coded("create_only", `is "${before}", and cannot be changed`))
+          ),
         );
       }
       const stack = api.remove && stackToJoin(site, !now, owner);

@@ -205,7 +205,7 @@ export async function planUpdate(
     await withComparedUserData(site, read, await withFreePaths({ ...site, vm, read }, define));
   const def = read.reason === "host_away" ? withSizesOf(old, await resolve()) : await resolve();
   warnOfLeftDisks(site, avoided.difference(new Set(read.former_paths?.map(({ path }) => path))), [def, old]);
-  for (const note of existing.notes) site.warn(`vm/${name}: ${note}`);
+  for (const [note, ignored] of existing.notes) site.warn(`vm/${name}: ${note}`, ignored);
   const plan: VmPlan = { now: read, def, inherited };
   const changes = [...diffDefinitions(old, def, site.audience)];
   const common = { changes, uuid, host: read.host, owner: owner ?? "", vm: plan, needs: networkNeeds(def) };

@@ -92,10 +92,13 @@ export function openVms(site: Site): OpenKind {
       ?.uuid;
     const now = byName.has(name) ? await details(name) : undefined;
     if (wanted.host && !pinned) {
-      if (now) site.warn(`vm/${name}: host is ignored, and the cluster has no host "${wanted.host}"`);
+      if (now) site.warn(`vm/${name}: host is ignored, and the cluster has no host "${wanted.host}"`, "host");
       else issues.add("host", "must be a host of the cluster");
     } else if (now && pinned && pinned !== now.host) {
-      site.warn(`vm/${name}: it stays on ${directory.hostName(now.host)}, since host only places a new VM`);
+      site.warn(
+        `vm/${name}: it stays on ${directory.hostName(now.host)}, since host only places a new VM`,
+        "host",
+      );
     }
     const planExisting = async (now: VmDetails, inherited?: Set<string>): Promise<VmStep> => {
       const file = await files.open(name, written, now.def);

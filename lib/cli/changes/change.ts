@@ -14,6 +14,8 @@ import type { Outcome } from "./outcome.ts";
 import type { FollowUp, Task } from "./task.ts";
 import type { Tracker } from "./tracker.ts";
 import type { VirtxError } from "../../model/error.ts";
+import { type Message, messageAt, type MessageFields } from "../../model/message.ts";
+import { warningOf as warningWithFields } from "../../http/warning.ts";
 
 /** Lets the server wait up to a second for the end of the change, which saves a second request. */
 const PREFER_SOON = "respond-async, wait=1";
@@ -29,8 +31,9 @@ export interface Change extends ApiRequest {
    * The text when it is done.
    * @param result of the operation, if it is known
    * @param warning of the answer, or empty
+   * @param declared the same with its fields
    */
-  readonly done: (result: unknown, warning: string) => string;
+  readonly done: (result: unknown, warning: string, declared?: Message) => string;
   /** Replaces that text for people, but not in JSON. */
   readonly shown?: (warning: string) => string;
   /** More fields for programs. The result is undefined if the command does not wait. */
@@ -93,10 +96,11 @@ export async function carryOut(
       : undefined;
     const result = followed ? followed.result : resultOf(reply);
     const warning = followed?.warning || warningIn(reply.headers);
+    const fields = followed?.warning ? followed.warning_fields : warningWithFields(reply.headers).fields;
     const effects = followed?.effects ?? effectsIn(reply.headers);
     return await conclude(
       change,
-      { operation, result, warning, effects, error: followed?.error },
+      { operation, result, warning, warning_fields: fields, effects, error: followed?.error },
       task,
       context,
     );
@@ -108,6 +112,7 @@ interface Completion {
   readonly operation: string | undefined;
   readonly result?: unknown;
   readonly warning: string;
+  readonly warning_fields?: MessageFields | undefined;
   readonly effects?: readonly Effect[] | undefined;
   /** Why a step after it failed. The warning says so, too. */
   readonly error: VirtxError | undefined;
@@ -128,7 +133,7 @@ export async function conclude(
     : completion.warning;
   const outcome = {
     vm,
-    said: change.done(result, warning),
+    said: change.done(result, warning, messageAt(completion, "warning")),
     shown: change.shown?.(warning),
     details: {
       warning: allWarnings(result, warning).join("; ") || null,

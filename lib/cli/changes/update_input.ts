@@ -44,7 +44,7 @@ export async function requestedUpdate(
     const base = await withTokenField(context, written, old);
     return definitionFromFlags({ ...withoutDoneRemovals(flags, old, base), taken }, base, old);
   });
-  for (const note of context.options.quiet ? [] : existing.notes) context.err.line(sanitize(note));
+  for (const note of context.options.quiet ? [] : existing.notes.keys()) context.err.line(sanitize(note));
   const confirmRemovals = async (): Promise<boolean> => {
     // Scripts that edit an export have always removed devices this way, and must keep working.
     const isScripted = (existing.namesItsDisks || isCompat(input, "0.1", "0.2")) && !canAsk(context);

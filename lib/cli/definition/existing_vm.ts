@@ -17,6 +17,9 @@ import { existingDisks } from "./existing_disks.ts";
 import type { Field } from "./field.ts";
 import { withUnrecordedPaths } from "../../model/definition/former_paths.ts";
 
+/** What only counts when a VM or a disk is created: its image, the place of its disk, and its host. */
+export type IgnoredChoice = "image" | "place" | "host";
+
 /** The flags that decide which devices a file means. */
 interface MatchFlags {
   readonly name?: string | undefined;
@@ -33,7 +36,7 @@ interface MatchFlags {
  */
 export class ExistingVm {
   /** Where the VM stays different from the file. */
-  readonly notes = new Set<string>();
+  readonly notes = new Map<string, IgnoredChoice | undefined>();
   /** Whether the file gives the current path of every disk that stays, as an export does. */
   namesItsDisks = true;
   readonly #old: Vmdef;
@@ -74,11 +77,12 @@ export class ExistingVm {
     const { path } = disk, place = given.path ?? draft.pool ?? path;
     if (given.path !== path) this.namesItsDisks = false;
     if (isFormer && place !== path && !ownsStorage(disk)) {
-      this.notes.add(
+      this.notes.set(
         `The disk stays at ${path}. Its former file ${place} has older data, and is not attached.`,
+        "place",
       );
     } else if (place !== path && !isBelow(path, place)) {
-      this.notes.add(`The disk stays at ${path}, not ${place}; virtx vm move-disk moves it.`);
+      this.notes.set(`The disk stays at ${path}, not ${place}; virtx vm move-disk moves it.`, "place");
     }
     const man = given.man ?? disk.man;
     const prov = given.prov || (man === DiskManagement.managed ? disk.prov : DiskProvisioning.none);
@@ -135,7 +139,10 @@ export class ExistingVm {
   }
 
   #asCopy(file: Vmdef): Vmdef {
-    this.notes.add(`The file describes another VM, so ${file.name} keeps its own MAC and IP addresses.`);
+    this.notes.set(
+      `The file describes another VM, so ${file.name} keeps its own MAC and IP addresses.`,
+      undefined,
+    );
     return withOwnIdentity(file, file.name, this.#old.cloud_init);
   }
 
@@ -186,6 +193,9 @@ export class ExistingVm {
       (disk === osdisk ? custom.find(({ name }) => name === IMAGE_FIELD)?.value : undefined);
     if (origin === image || origin === undefined && !wasAdded(disk)) return;
     const made = origin === undefined ? "already exists" : `was made from ${origin}`;
-    this.notes.add(`The image ${image} is ignored: disk ${disk.path} ${made}, and keeps its content.`);
+    this.notes.set(
+      `The image ${image} is ignored: disk ${disk.path} ${made}, and keeps its content.`,
+      "image",
+    );
   }
 }

@@ -196,7 +196,10 @@ class Reader {
     const isKept = chosen === undefined && (firmware === Firmware.uefi) !== hasProfile ||
       secure === undefined && Boolean(usual) !== (hasProfile && firmware === Firmware.uefi);
     if (isKept) {
-      existing?.notes.add("The VM keeps its firmware; write firmware and secure_boot to change it.");
+      existing?.notes.set(
+        "The VM keeps its firmware; write firmware and secure_boot to change it.",
+        undefined,
+      );
     }
     return { firmware, secure_boot: secure ?? usual };
   }

@@ -5,6 +5,8 @@ import { Message, type MessageCommand, type MessageLike } from "../message.ts";
 import { isUuid } from "../uuid.ts";
 import { type ActionRule, REMEDY_ACTIONS, type RemedyAction } from "./actions.ts";
 import { operandFor, PLACEHOLDER } from "../operand.ts";
+import { headingOf } from "../message_codes.ts";
+import { olderVmNames } from "../older_texts.ts";
 
 export { operandFor };
 
@@ -98,14 +100,16 @@ export function remediesFor(role: Role, suggestions: readonly Suggestion[]): Rem
  * @param uuid the VM of the request, if it has one
  */
 export function refusedVm(message: MessageLike, uuid?: string): RemedySubject | undefined {
-  const { text, subjects, complete } = Message.from(message);
+  const whole = Message.from(message);
+  const { text, subjects, complete } = whole;
   const vms = subjects.filter(({ kind }) => kind === "vm");
   const own = vms.find((vm) => uuid !== undefined && vm.uuid === uuid);
-  const inHeading = /^Cannot (?:(?!: ).)*?\bVM "([^"]+)"/.exec(text)?.[1];
-  const heading = complete && !vms.some(({ name }) => name === inHeading) ? undefined : inHeading;
-  const name = own?.name ?? heading ?? uuid;
+  const heading = headingOf(whole);
+  const inHeading = vms.find(({ name }) => heading.includes(`"${name}"`))?.name ??
+    (complete ? undefined : olderVmNames(heading)[0]);
+  const name = own?.name ?? inHeading ?? uuid;
   const isAlone = vms.every((vm) => vm.uuid && uuid ? vm.uuid === uuid : vm.name === name) &&
-    (complete || Array.from(text.matchAll(/\bVM "([^"]+)"/g)).every(([, other]) => other === name));
+    (complete || olderVmNames(text).every((other) => other === name));
   return name !== undefined && isAlone ? { kind: "vm", name, uuid } : undefined;
 }
 

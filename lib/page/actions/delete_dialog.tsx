@@ -20,6 +20,8 @@ import { forEachConcurrently } from "../../std/concurrently.ts";
 import { Advice } from "../parts/advice.tsx";
 import { flags } from "../parts/flags.ts";
 import { isLasting } from "../live/refusals.ts";
+import { hasCode } from "../../model/message_codes.ts";
+import { recalled } from "../remedies/recalled.ts";
 
 /** For VMs on more hosts, the host that serves the page answers for all. */
 const HOSTS_ASKED_MAX = 16;
@@ -109,9 +111,9 @@ export function DeleteDialog({ vms: selected }: { readonly vms: readonly VmRow[]
             <Advice text={dryRun.error} vm={only ?? ""} />
           </Note>
         )}
-        {(now || [dryRun.error, ...findings?.notes ?? []].some((text) => text?.includes("--now"))) && (
-          <Check value={skipsTrash} set={setSkipsTrash}>Skip the trash</Check>
-        )}
+        {(now ||
+          [dryRun.error, ...findings?.notes ?? []].some((text) => hasCode(recalled(text ?? ""), "--now"))) &&
+          <Check value={skipsTrash} set={setSkipsTrash}>Skip the trash</Check>}
         {dryRun.value?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
         {findings?.notes.map((text) => <Note key={text} tone="warn">{text}</Note>)}
         {needsName && (

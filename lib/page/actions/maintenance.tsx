@@ -14,6 +14,8 @@ import { capitalised } from "../parts/states.tsx";
 import { useMemoryOverride } from "./memory_override.tsx";
 import { Advice } from "../parts/advice.tsx";
 import { flags } from "../parts/flags.ts";
+import { hasCode, type MessageCode, type SuggestedFlag } from "../../model/message_codes.ts";
+import { messageAt } from "../../model/message.ts";
 
 /** The outcomes of which an administrator should know beforehand. */
 const WARNINGS: Readonly<Partial<Record<DrainState, string>>> = {
@@ -64,6 +66,8 @@ function DrainDialog(props: MaintenanceProps) {
     (signal) => ask("POST /hosts/{uuid}/drain?dry_run=true", { uuid, body, signal }),
   );
   const vms = value?.vms.toSorted((a, b) => Number(b.state in WARNINGS) - Number(a.state in WARNINGS));
+  const someReasonHas = (code: MessageCode | SuggestedFlag): boolean =>
+    vms?.some((vm) => hasCode(messageAt(vm, "reason"), code)) ?? false;
   return (
     <Dialog title={`Drain ${name}?`}>
       <Form
@@ -75,11 +79,11 @@ function DrainDialog(props: MaintenanceProps) {
           : !vms && <p class="muted waiting">Asking the other hosts…</p>}
         {vms?.length === 0 && <p class="muted">It has no VMs.</p>}
         <ul class="steps">{vms?.map((vm) => <Outcome key={vm.vm} {...vm} />)}</ul>
-        {checkbox(vms?.some(({ reason }) => reason.includes("memory")) ?? false)}
-        {(copiesDisks || vms?.some(({ reason }) => reason.includes("--copy-disks"))) && (
+        {checkbox(someReasonHas("memory_shortage"))}
+        {(copiesDisks || someReasonHas("--copy-disks")) && (
           <Check value={copiesDisks} set={setCopiesDisks}>Copy the disks in local pools</Check>
         )}
-        {(shutdown || vms?.some(({ reason }) => reason.includes("--shutdown"))) && (
+        {(shutdown || someReasonHas("--shutdown")) && (
           <Check value={shutdown} set={setShutdown}>Shut down VMs that cannot move</Check>
         )}
         {shutdown && <Check value={force} set={setForce}>Power off guests that do not shut down</Check>}

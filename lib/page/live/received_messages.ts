@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The messages with commands that the server has sent lately. The page passes errors and warnings around as
- * strings, and puts them into sentences of its own, so `Advice` looks their fields up here. They are only
- * parsed then, which keeps that code out of the first screen.
+ * The messages with commands or codes that the server has sent lately. The page passes errors and warnings
+ * around as strings, and puts them into sentences of its own, so `Advice` looks their fields up here. They
+ * are only parsed then, which keeps that code out of the first screen.
  */
 const KEPT_MAX = 200;
 
@@ -14,7 +14,7 @@ export function receivedMessages(): ReadonlyMap<string, unknown> {
 }
 
 export function remember(text: unknown, fields: unknown): void {
-  if (typeof text !== "string" || !Object(fields).commands?.length) return;
+  if (typeof text !== "string" || !(Object(fields).commands?.length || Object(fields).codes)) return;
   received.delete(text);
   received.set(text, fields);
   const [oldest = ""] = received.keys();

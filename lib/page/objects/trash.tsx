@@ -25,6 +25,8 @@ import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { carryOut } from "../live/changes.ts";
 import type { VmRow } from "../live/messages.ts";
+import { recalled } from "../remedies/recalled.ts";
+import { olderDeniedNics } from "../../model/older_texts.ts";
 
 export function Trash(): JSX.Element {
   const { value, error } = useListed("GET /trash", {});
@@ -103,12 +105,16 @@ function mayRestore(entry: TrashedVm): boolean {
   return cluster.mayRestore(entry.vm, { ...entry, custom: entry.custom ?? [] });
 }
 
+const MAC_ADDRESS = /^[\da-f:]{17}$/;
+
 /** The MAC addresses of the NICs that the user may not bring back. The refusal of a dry run names them. */
 async function deniedNics({ id, definition }: TrashedVm, host: string): Promise<readonly string[]> {
   if (!definition || !cluster.link.user?.scope) return [];
   const { check } = call("POST /trash/{uuid}/restore", { uuid: id, body: { host } });
   const refusal = await check?.(new AbortController().signal).then(() => "", messageOf);
-  return refusal?.match(/(?<=--remove-net )[\da-f:]{17}/g) ?? [];
+  const { text, subjects, codes } = recalled(refusal ?? "");
+  if (!codes.includes("--remove-net")) return olderDeniedNics(text);
+  return [...new Set(subjects.map(({ name }) => name).filter((name) => MAC_ADDRESS.test(name)))];
 }
 
 async function restore(entry: TrashedVm, isAtRemote: boolean): Promise<void> {

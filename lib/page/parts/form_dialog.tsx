@@ -21,6 +21,8 @@ import { closeDialog, dialog, showDialog, tell } from "./overlays.tsx";
 import { capitalised, progressText } from "./states.tsx";
 import { advised } from "./advice.tsx";
 import { isLasting } from "../live/refusals.ts";
+import { hasCode, type SuggestedFlag } from "../../model/message_codes.ts";
+import { recalled } from "../remedies/recalled.ts";
 
 /** The pause in typing before a dry run. An administrator's dry runs are audited. */
 const PAUSE_MS = 700;
@@ -38,7 +40,7 @@ export interface Plan<Result = unknown> {
   readonly done: string;
   /** A checkbox that appears once a refusal names its flag, and what it changes in the plan. */
   readonly override?:
-    & { readonly flag: string; readonly label: string; readonly done?: string }
+    & { readonly flag: SuggestedFlag; readonly label: string; readonly done?: string }
     & Pick<Plan<Result>, "call" | "effects">;
 }
 
@@ -196,7 +198,7 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
         <Effects effects={verdict?.effects} />
         {verdict?.warnings?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
         {error !== undefined && !isAtFields && <Note tone="bad">{explained(error)}</Note>}
-        {override && (isOverridden || messageOf(error).includes(override.flag)) && (
+        {override && (isOverridden || hasCode(recalled(messageOf(error)), override.flag)) && (
           <Check
             value={isOverridden}
             isDisabled={isBusy}

@@ -21,10 +21,14 @@ import { networkOptions, useNetworks } from "../parts/network_choices.ts";
 import { fileName } from "../../model/definition/new_paths.ts";
 import { useAnswer } from "../live/answers.ts";
 import { Field } from "../parts/forms.tsx";
+import { type Message, messagesAt } from "../../model/message.ts";
+import { olderSizes } from "../../model/older_texts.ts";
 
 const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
-/** The warning of a proposal that has the default of several sizes. */
-const SIZES = /^deployment size "(.*)"; --size takes (.*)/;
+/** The deployment sizes of an appliance, the default first, if this warning is the one about them. */
+function sizesIn({ text, subjects, codes }: Message): readonly string[] | undefined {
+  return codes.includes("deployment_sizes") ? subjects.map(({ name }) => name) : olderSizes(text);
+}
 
 /** Its result opens the second step. */
 type FirstStep = Plan<() => void>;
@@ -153,7 +157,8 @@ function ImportForm(
     readonly after: () => void;
   },
 ): JSX.Element {
-  const [, usualSize, sizes] = usual.warnings.map((text) => SIZES.exec(text)).find(Boolean) ?? [];
+  const sizesWarning = messagesAt(usual, "warnings").find(sizesIn);
+  const sizes = sizesWarning && sizesIn(sizesWarning);
   const [chosenSize, chooseSize] = useState<string>();
   const sized = useAnswer(
     chosenSize,
@@ -260,7 +265,7 @@ function ImportForm(
           call: creating((warn) => {
             // The hints at flags are for the client.
             for (const text of [...imported.warnings, ...warnings]) {
-              if (SIZES.test(text)) continue;
+              if (text === sizesWarning?.text) continue;
               warn(text.replace(/; (an admin's )?--(?!network-boot).*/, "").replace("--property", "a value"));
             }
             return {
@@ -297,8 +302,8 @@ function ImportForm(
       {sizes && (
         <Field
           label="Deployment size"
-          options={sizes.split(", ").map((id) => [id, id] as const)}
-          value={chosenSize ?? usualSize ?? ""}
+          options={sizes.map((id) => [id, id] as const)}
+          value={chosenSize ?? sizes[0] ?? ""}
           set={chooseSize}
         />
       )}

@@ -2,7 +2,7 @@
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { type DrainedVm, isOutcome } from "../../model/cluster/drain.ts";
 import { MigrationType, type Runstate } from "../../model/enums.ts";
-import { errorDetail, errorMessage, VirtxError } from "../../model/error.ts";
+import { errorDetail, VirtxError } from "../../model/error.ts";
 import { type Message, messageAt, msg } from "../../model/message.ts";
 import { COLD_MIGRATION, type MigrationVerdict, type VmMigrateOptions } from "../../model/vm.ts";
 import { Mutex } from "../../std/mutex.ts";
@@ -10,6 +10,7 @@ import { Semaphore } from "../../std/semaphore.ts";
 import { type EntryChange, Final, type Job } from "./job.ts";
 import { noTarget, objectionToShutdown, permissionsOf, targetsFor } from "./policy.ts";
 import type { DrainedHost, OwnVm } from "./ports.ts";
+import { hasCode } from "../../model/message_codes.ts";
 
 /** How often a step is tried that may succeed later. */
 const ATTEMPTS = 4;
@@ -183,13 +184,13 @@ export class Evacuation {
       if (this.#host.departures().has(vm)) {
         await job.until(() => !this.#host.departures().has(vm));
         const failure = this.#host.vm(vm) && await this.#host.lastFailure(vm);
-        if (failure?.startsWith("given up: ")) throw new Final(failure);
+        if (failure && hasCode(failure, "migration_given_up")) throw new Final(failure);
       }
       const begun = await this.#choosing.run(() => this.#begin(vm, state, isMeant, failedAt));
       try {
         await begun?.ended;
       } catch (error) {
-        throw errorMessage(error).includes(": given up: ") ? new Final(errorDetail(error)) : error;
+        throw hasCode(errorDetail(error), "migration_given_up") ? new Final(errorDetail(error)) : error;
       }
     };
     return await job.attempt(ATTEMPTS, () => this.#places.run(attempt, job.signal));

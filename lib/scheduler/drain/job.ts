@@ -6,6 +6,7 @@ import { Runstate } from "../../model/enums.ts";
 import { errorDetail, VirtxError } from "../../model/error.ts";
 import { type Message, messageAt, type MessageLike, msg, withFields } from "../../model/message.ts";
 import type { DrainedHost } from "./ports.ts";
+import { withoutHeading } from "../../model/message_codes.ts";
 
 /** How often something is looked at while it is awaited, and the delay before another attempt. */
 const LOOK_MS = 500, RETRY_MS = 5_000;
@@ -151,6 +152,5 @@ export class Job {
 
 /** The message of an error without its beginning, which only names the VM and the step. */
 export function reasonOf(error: unknown): Message {
-  const detail = errorDetail(error);
-  return detail.without(/^Cannot \w+ VM "[^]*?": /.exec(detail.text)?.[0] ?? "");
+  return withoutHeading(errorDetail(error));
 }

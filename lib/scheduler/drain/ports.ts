@@ -5,6 +5,7 @@ import type { Runstate } from "../../model/enums.ts";
 import type { CustomField, MigrationVerdict, VmMigrateOptions } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { OtherHosts } from "../../vm/interfaces/other_hosts.ts";
+import type { MessageLike } from "../../model/message.ts";
 
 /** A VM in this host's libvirt. */
 export interface OwnVm {
@@ -41,7 +42,7 @@ export interface DrainedHost {
   /** The target of each migration from this host that is under way, by VM. */
   departures(): ReadonlyMap<string, string>;
   /** Why the last migration of a VM that is here has failed, or empty. */
-  lastFailure(vm: string): Promise<string>;
+  lastFailure(vm: string): Promise<MessageLike>;
   /** Whether a guest still exists after it has shut down. */
   isPersistent(vm: string): Promise<boolean>;
   /** The best host first. A VM that runs can be asked about a cold migration, too. */

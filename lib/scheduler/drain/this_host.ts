@@ -17,6 +17,7 @@ import type { Operations } from "../../vm/operations/operations.ts";
 import type { VmService } from "../../vm/service/service.ts";
 import type { OtherHosts } from "../../vm/interfaces/other_hosts.ts";
 import type { DrainedHost, OwnVm } from "./ports.ts";
+import { messageAt } from "../../model/message.ts";
 
 /** Dependencies of {@link thisHost}. */
 export interface ThisHostOptions {
@@ -72,7 +73,7 @@ export function thisHost(
       return shown && { host: shown.host, runstate: shown.runstate, isMoving };
     },
     departures: () => vms.migrations.departures(),
-    lastFailure: async (vm) => (await vms.migration(vm)).reason,
+    lastFailure: async (vm) => messageAt(await vms.migration(vm), "reason"),
     isPersistent: async (vm) => (await vms.lookAt(vm)).persistent,
     targets: (vm, isLive, options) =>
       isLive

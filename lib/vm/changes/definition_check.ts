@@ -39,6 +39,7 @@ import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_c
 import { keepObstacles } from "./kept_disks.ts";
 import { installCommand } from "../../posix/distribution.ts";
 import { describeFree } from "../../storage/pool_room.ts";
+import { coded } from "../../model/message_codes.ts";
 
 const UNLOCKED_WARNING = msg`the file locks of its pool miss a host; move the disk with [virtx vm move-disk]`;
 
@@ -435,7 +436,10 @@ export class DefinitionChecker {
     if (tooMany) {
       yield {
         ...tooMany,
-        ...withFields("message", msg`it cannot start here: ${messageAt(tooMany, "message")}`),
+        ...withFields(
+          "message",
+          coded("cannot_start", msg`it cannot start here: ${messageAt(tooMany, "message")}`),
+        ),
       };
     } else if (
       capabilities && arch === "x86_64" && def.cpudef.cores * def.cpudef.threads > SOCKET_VCPUS_MAX
@@ -452,7 +456,10 @@ export class DefinitionChecker {
     if (tooLarge) {
       yield {
         ...tooLarge,
-        ...withFields("message", msg`it can never start here: ${messageAt(tooLarge, "message")}`),
+        ...withFields(
+          "message",
+          coded("cannot_start", msg`it can never start here: ${messageAt(tooLarge, "message")}`),
+        ),
       };
     } else if (def.memory.total - guestMiB > headroom) {
       const message = msg`this host has only ${floorSize(headroom)} of ${safe(what)} left for VMs now`;
@@ -466,14 +473,20 @@ export class DefinitionChecker {
     const had = old === undefined ? [] : needs(old);
     const lacks = await this.#o.equipment.lacks(needs(def).filter((need) => !had.includes(need)), vm);
     return lacks.map((lack) =>
-      fieldIssue(fieldOfNeed(lack.need), msg`it cannot start here now: ${messageAt(lack, "message")}`)
+      fieldIssue(
+        fieldOfNeed(lack.need),
+        coded("cannot_start", msg`it cannot start here now: ${messageAt(lack, "message")}`),
+      )
     );
   }
 
   async #networks(def: Vmdef): Promise<readonly FieldIssue[]> {
     const issues = await this.#o.startCheck.networks(def);
     return issues.map((issue) =>
-      fieldIssue(issue.field, msg`it cannot start here: ${messageAt(issue, "message")}`)
+      fieldIssue(
+        issue.field,
+        coded("cannot_start", msg`it cannot start here: ${messageAt(issue, "message")}`),
+      )
     );
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { DiskDevice, NetModel } from "../../model/enums.ts";
-import type { MessageLike } from "../../model/message.ts";
+import { type MessageLike } from "../../model/message.ts";
 import type { Loose } from "../../model/definition/normalise.ts";
 import type { ImportedNic, OvfEnvironment } from "../../model/storage/ova.ts";
 import type { Disk, Vmdef } from "../../model/vm.ts";
@@ -35,7 +35,7 @@ export interface ForeignVm {
   /** What it has and cannot be imported, unless the `facts` say so already. */
   readonly dropped: readonly MessageLike[];
   /** Choices that were made for the user. */
-  readonly notes?: readonly string[];
+  readonly notes?: readonly MessageLike[];
 }
 
 /** Without a `file`, it is empty. */

@@ -36,6 +36,8 @@ import {
   nicModelNotes,
 } from "./vmware_devices.ts";
 import { biosUuid } from "./vmware_ids.ts";
+import { joined, mention, type MessageLike, msg } from "../../model/message.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /** CIM's resource types. */
 const CPU = 3, MEMORY = 4, ETHERNET = 10, FLOPPY = 14, CDS = [15, 16], DISKS = [17, 31];
@@ -276,16 +278,21 @@ function chooseSystem(envelope: OvfElement, wanted: string | undefined): OvfElem
   refuse(ids.length > 0 ? `choose one of its VMs with --vm: ${ids.join(", ")}` : "its descriptor has no VM");
 }
 
-function chooseSize(envelope: OvfElement, wanted: string | undefined): { size: string; notes: string[] } {
+function chooseSize(
+  envelope: OvfElement,
+  wanted: string | undefined,
+): { size: string; notes: MessageLike[] } {
   const sizes = all(all(envelope, "DeploymentOptionSection")[0], "Configuration");
   const ids = sizes.map((one) => valueOf(one, "id")), listed = ids.join(", ") || "none";
   if (wanted && !ids.includes(wanted)) refuse(`it has no deployment size "${wanted}"; it has ${listed}`);
   const size = wanted ||
     valueOf(sizes.find((one) => /true|1/.test(valueOf(one, "default"))) ?? sizes[0], "id");
-  return {
-    size,
-    notes: ids.length > 1 && !wanted ? [`deployment size "${size}"; --size takes ${listed}`] : [],
-  };
+  const choices = joined(ids.map((id) => msg`${mention.value(id)}`), ", ");
+  const note = coded(
+    "deployment_sizes",
+    msg`deployment size "${mention.value(size)}"; --size takes ${choices}`,
+  );
+  return { size, notes: ids.length > 1 && !wanted ? [note] : [] };
 }
 
 function appliesTo(size: string, node: Node): boolean {

@@ -82,7 +82,7 @@ export async function requireTrash(
   removal: Removal,
   { isDryRun }: Mode,
 ): Promise<void> {
-  const otherwise = verb === "delete" ? "delete the disks permanently (--now)" : "keep the old disk";
+  const otherwise = verb === "delete" ? msg`delete the disks permanently (--now)` : msg`keep the old disk`;
   await onStorage(
     msg`Cannot ${vms.what(vm, verb)}`,
     () => storage.trash.requireTakes([...removal.keys()], otherwise, { isDryRun }),

@@ -34,6 +34,7 @@ import { type DefinitionObstacle, requireNone } from "../changes/obstacles.ts";
 import { reportEffects } from "../operations/effect_reports.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /** What an operation would do, and what speaks against it. */
 export interface Plan<Steps = unknown> {
@@ -99,7 +100,10 @@ export function findingsOf(
       ...obstacles,
       ...startFailures.map((failure): DefinitionObstacle => ({
         code: "conflict",
-        ...fieldIssue(failure.field, msg`it cannot start here: ${messageAt(failure, "message")}`),
+        ...fieldIssue(
+          failure.field,
+          coded("cannot_start", msg`it cannot start here: ${messageAt(failure, "message")}`),
+        ),
       })),
     ],
     warnings: warnings.filter(({ field }) => !failedFields.includes(field)),

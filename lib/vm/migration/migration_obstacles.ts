@@ -5,6 +5,7 @@ import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
 import { type MessageLike, msg, withFields } from "../../model/message.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { memoryObstacle, residentObstacle } from "../../placement/memory.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /**
  * The classes of obstacles to a migration, by codes that never change. Those up to `overloaded` are found
@@ -100,7 +101,7 @@ export function verdictOf(
   const shortage = host === undefined
     ? {
       code: request.hugepages ? "hugepages" : "memory",
-      ...withFields("message", msg`it has not reported its memory yet`),
+      ...withFields("message", coded("memory_shortage", msg`it has not reported its memory yet`)),
     }
     : memoryObstacle(request, host.resources) ?? residentObstacle(request, host.resources);
   if (shortage) obstacles.found.push(shortage);

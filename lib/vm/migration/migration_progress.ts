@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { DomainJob } from "../../libvirt/bindings/job.ts";
-import { Message, safe } from "../../model/message.ts";
 import { MigrationState } from "../../model/enums.ts";
 import type { Operation } from "../../model/operation.ts";
 import type { MigrationInfo } from "../../model/vm.ts";
 import { expectedDowntimeMs } from "./convergence.ts";
 import { originOf } from "../operations/migration_origin.ts";
 import type { OperationProgress } from "../operations/operation_handle.ts";
+import { safe, withFields } from "../../model/message.ts";
+import { isOwnMigrationEnd } from "../../model/older_texts.ts";
 
 const MIB = 2 ** 20;
 
@@ -83,7 +84,8 @@ export function lastMigration(
   if (operation === undefined) return NO_MIGRATION;
   const { ts, te, msg, status } = operation;
   if (status === "failed") {
-    return { ...NO_MIGRATION, state: MigrationState.failed, source: here, ts, te, reason: msg };
+    const reason = withFields("reason", isOwnMigrationEnd(msg) ? safe(msg) : msg);
+    return { ...NO_MIGRATION, state: MigrationState.failed, source: here, ts, te, ...reason };
   }
   const source = originOf(msg);
   const progress = job === undefined ? NO_MIGRATION.progress : { ...progressOf(job, 0), timeleft: 0 };
@@ -91,12 +93,4 @@ export function lastMigration(
   return status === "started" || isLeaving(source)
     ? { ...arrival, state: MigrationState.active }
     : { ...arrival, state: MigrationState.completed, te };
-}
-
-/**
- * The reason of a migration's end as a message. It is stored in the domain's metadata as a plain text, which
- * is either one of virtxd's own about this migration, or an error of libvirt.
- */
-export function reasonOfEnd(reason: string): Message {
-  return /^(given up: |aborted on request$|interrupted$)/.test(reason) ? safe(reason) : new Message(reason);
 }

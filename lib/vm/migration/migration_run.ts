@@ -10,6 +10,7 @@ import { Convergence } from "./convergence.ts";
 import { NO_MIGRATION } from "./migration_progress.ts";
 import { isLive } from "./migration_settlement.ts";
 import { isMirrored } from "../../model/storage/local_file.ts";
+import type { Message } from "../../model/message.ts";
 
 /** A migration away from this host, until it is settled. */
 export class MigrationRun {
@@ -27,7 +28,7 @@ export class MigrationRun {
   /** Whether a client requested the abort. */
   cancelled = false;
   /** Why it was given up, or the error of libvirt. */
-  failure: string | undefined;
+  failure: Message | undefined;
   /** Why it cannot be settled yet, or an empty text. */
   doubt = "";
   /** Whether an administrator has confirmed that the VM is not on the target, which does not answer. */
@@ -107,7 +108,7 @@ export class MigrationRuns {
   }
 
   /** Keeps the outcome of a migration. */
-  finish(run: MigrationRun, end: Pick<MigrationInfo, "state" | "reason" | "te">): void {
+  finish(run: MigrationRun, end: Pick<MigrationInfo, "state" | "reason" | "reason_fields" | "te">): void {
     run.info = { ...run.info, ...end };
     this.#last.set(run.record.vm, run.info);
   }

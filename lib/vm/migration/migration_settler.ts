@@ -6,7 +6,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { MigrationState } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { msg } from "../../model/message.ts";
+import { Message, messageAt, type MessageLike, msg, withFields } from "../../model/message.ts";
 import { errnoCode } from "../../posix/errno.ts";
 import type { MigrationRecords } from "../../registry/migration_record.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -131,10 +131,10 @@ export class MigrationSettler {
         await this.#close(run, MigrationState.failed, "neither host has the VM any more");
         return false;
       case "split-brain":
-        if (run.failure !== SPLIT_BRAIN) {
+        if (run.failure?.text !== SPLIT_BRAIN) {
           log.error("a VM runs on two hosts; end one of them by hand", { vm, target });
         }
-        run.failure = SPLIT_BRAIN;
+        run.failure = new Message(SPLIT_BRAIN);
         return await this.#stayed(run, { resume: false, leftover: "unknown" });
     }
   }
@@ -207,9 +207,9 @@ export class MigrationSettler {
         await hypervisor.migrations.restoreBitmaps(vm)
           .catch(unlessDefect(this.#o.log, "cannot restore the bitmaps of a VM that has stayed", { vm }));
       }
-      const reason = run.failure ?? (run.cancelled ? "aborted on request" : "interrupted");
+      const reason = run.failure ?? (run.cancelled ? msg`aborted on request` : msg`interrupted`);
       const isPersistent = await hypervisor.isPersistent(vm).catch(ignoreNotFound);
-      await operationLog.end("VmMigrate", vm, run.info.ts, reason);
+      await operationLog.end("VmMigrate", vm, run.info.ts, reason.text);
       monitor.leaving(vm, false);
       const domain = await monitor.refresh(vm); // clients that are told of the end see its new state
       this.#finish(
@@ -226,12 +226,12 @@ export class MigrationSettler {
     }
     if (run.record.copies) await peers.copies(target, vm, "remove", AbortSignal.timeout(PEER_TIMEOUT_MS));
     await this.#o.holders.migrated(vm, { from: target, to: run.record.source });
-    await this.#close(run, run.info.state, run.info.reason);
+    await this.#close(run, run.info.state, messageAt(run.info, "reason"));
     return false;
   }
 
   /** Forgets a settled migration. */
-  async #close(run: MigrationRun, state: MigrationState, reason: string): Promise<void> {
+  async #close(run: MigrationRun, state: MigrationState, reason: MessageLike): Promise<void> {
     const { records, monitor, log } = this.#o;
     const { vm } = run.record;
     await records.remove(vm);
@@ -245,8 +245,8 @@ export class MigrationSettler {
   }
 
   /** Keeps the outcome for this host. */
-  #finish(run: MigrationRun, state: MigrationState, reason: string): void {
-    this.#runs.finish(run, { state, reason, te: this.#o.clock() });
+  #finish(run: MigrationRun, state: MigrationState, reason: MessageLike): void {
+    this.#runs.finish(run, { state, ...withFields("reason", reason), te: this.#o.clock() });
   }
 
   /** Resumes a post-copy migration after its connection was interrupted. */

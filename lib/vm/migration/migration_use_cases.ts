@@ -12,7 +12,7 @@ import { isAway, VirtxError } from "../../model/error.ts";
 import { reportEffects } from "../operations/effect_reports.ts";
 import type { VmAssociations } from "../associations/associations.ts";
 import type { Effect } from "../../model/effect.ts";
-import { msg, safe } from "../../model/message.ts";
+import { messageAt, msg, safe } from "../../model/message.ts";
 import {
   COLD_MIGRATION,
   type MigrationInfo,
@@ -37,7 +37,7 @@ import type { CloneBases } from "../ownership/clone_bases.ts";
 import { beginCopies, localDisksIn } from "./disk_copies.ts";
 import type { Migrations } from "./migrations.ts";
 import type { MigrationPlanner } from "./migration_planner.ts";
-import { lastMigration, reasonOfEnd, remainder } from "./migration_progress.ts";
+import { lastMigration, remainder } from "./migration_progress.ts";
 import { formerPathsIn } from "../../domain_xml/former_paths.ts";
 import type { Streams } from "../streams/streams.ts";
 
@@ -183,14 +183,13 @@ export class MigrationUseCases {
     });
     control?.signal.addEventListener("abort", abort, { once: true });
     if (control?.signal.aborted) abort();
-    const { state, target, reason } = await migration;
+    const end = await migration;
+    const { state, target } = end;
     if (state === MigrationState.completed) return { host: target };
     const kind = state === MigrationState.cancelled ? "cancelled" : "refused";
     const cannot = msg`Cannot migrate VM "${name}"`;
-    throw new VirtxError(
-      kind,
-      reason?.startsWith(String(cannot)) ? reason : msg`${cannot}: ${reasonOfEnd(reason)}`,
-    );
+    const reason = messageAt(end, "reason");
+    throw new VirtxError(kind, msg`${cannot}: ${reason.without(`${cannot.text}: `)}`);
   }
 
   /** See VmUseCases.migrationTargets. */

@@ -9,7 +9,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { LONG_WORK_MS } from "../../model/limits.ts";
 import type { Operation } from "../../model/operation.ts";
 import type { MigrationInfo } from "../../model/vm.ts";
-import { msg } from "../../model/message.ts";
+import { Message, msg, safe } from "../../model/message.ts";
 import type { MigrationRecord, MigrationRecords } from "../../registry/migration_record.ts";
 import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
@@ -31,6 +31,7 @@ import { isLimitedByRekeying, type Rekeying } from "./rekeying.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { sendFiles } from "./sent_files.ts";
 import { interruptionFault, type OwedGuests } from "../owed/owed_guests.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /** Dependencies of {@link Migrations}. */
 export interface MigrationsOptions extends MigrationSettlerOptions, LagReportOptions {
@@ -283,7 +284,7 @@ export class Migrations implements AsyncDisposable {
         outcome = ended;
       }, (error) => {
         // An abort breaks the connection to the target, and libvirt may report that instead.
-        if (!run.cancelled) run.failure ??= errorMessage(error);
+        if (!run.cancelled) run.failure ??= new Message(errorMessage(error));
         logFailure(log, "warn", "libvirt did not migrate", error, { vm: record.vm });
       });
     let over = false;
@@ -336,8 +337,12 @@ export class Migrations implements AsyncDisposable {
       if (action.kind === "downtime") await hypervisor.migrations.setMaxDowntime(vm, action.ms);
       else if (action.kind === "postcopy") await hypervisor.migrations.startPostCopy(vm);
       else {
-        run.failure = `given up: ${action.reason}${lacksPostCopy ? `; ${rekeying.whyNoPostCopy}` : ""}`;
-        if (lag) run.failure += `; ${lag.reason}, so first run ${lag.remedy.text}`;
+        const noPostCopy = lacksPostCopy ? msg`; ${rekeying.whyNoPostCopy}` : "";
+        const advice = lag ? msg`; ${lag.reason}, so first run ${lag.remedy}` : "";
+        run.failure = coded(
+          "migration_given_up",
+          safe(msg`given up: ${action.reason}${noPostCopy}${advice}`),
+        );
         await this.#giveUp(run);
       }
     } catch (error) {

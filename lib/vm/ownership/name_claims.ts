@@ -30,6 +30,7 @@ import type { Journal } from "../../registry/journal.ts";
 import { nameKey, type NameRecord, type NameRecords } from "../../registry/name_record.ts";
 import type { Registry } from "../../registry/registry.ts";
 import { YOUNG_MS } from "./disk_owners.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /** By this age, gossip has long told every host what became of a claim. */
 const OBSOLETE_MS = 86_400_000;
@@ -141,8 +142,7 @@ export class NameClaims {
 
   #refusal(name: string, vm: string, host: string, verb: string): Message {
     const hostName = this.#o.inventory.host(host)?.def.name ?? host;
-    return msg`a VM named "${mention.vm(name, vm)}" ${safe(verb)} on ${hostName} (${vm}); ${
-      safe(NAME_ADVICE)
-    }`;
+    const taken = msg`a VM named "${mention.vm(name, vm)}" ${safe(verb)} on ${hostName} (${vm})`;
+    return coded("name_taken", msg`${taken}; ${safe(NAME_ADVICE)}`);
   }
 }

@@ -9,6 +9,7 @@ import { UnsettledChange } from "../operations/unsettled_change.ts";
 import { type Checkpoint, PLAIN_START, type Step } from "./checkpoint.ts";
 import type { WorkflowChange } from "../interfaces/workflow.ts";
 import type { WorkflowHost } from "./port.ts";
+import { coded } from "../../model/message_codes.ts";
 
 /** How often the state of a guest is looked up. That asks no libvirt. */
 const LOOK_MS = 100;
@@ -284,7 +285,9 @@ export class WorkflowRun {
         else if (options.snapshot === undefined || this.#guest !== "off") throw error;
         else {
           await this.#start({ cloud_init: options.cloud_init });
-          return this.#control.warn(msg`it has booted without its memory: ${errorDetail(error)}`);
+          return this.#control.warn(
+            coded("memory_not_resumed", msg`it has booted without its memory: ${errorDetail(error)}`),
+          );
         }
       }
     }

@@ -4,6 +4,7 @@ import { VirtxError } from "../../../lib/model/error.ts";
 import { ConnectFailure, Retries } from "../../../lib/posix/outside_policy.ts";
 import { NOT_TRUSTED } from "../../../lib/posix/reason.ts";
 import { INSIDERS, READERS, runTrials, WRITERS } from "../../support/http_client_trials.ts";
+import { coded } from "../../../lib/model/message_codes.ts";
 
 Deno.test("on ports 80 and 443, reads survive a bad connection, and changes are sent once", async () => {
   const outcomes = await runTrials([
@@ -48,5 +49,8 @@ Deno.test("silence is retried once, a refused connection twice, and a bad certif
   assert.deepEqual(pausesMs(true, new VirtxError("timeout", "no answer")), [250]);
   assert.deepEqual(pausesMs(false, new VirtxError("timeout", "no answer")), []);
   assert.deepEqual(pausesMs(false, new ConnectFailure("unreachable", "connection refused")), [250, 1_000]);
-  assert.deepEqual(pausesMs(true, new ConnectFailure("unreachable", NOT_TRUSTED)), []);
+  assert.deepEqual(
+    pausesMs(true, new ConnectFailure("unreachable", coded("lasting_failure", NOT_TRUSTED))),
+    [],
+  );
 });

@@ -21,9 +21,8 @@ import { MigrationVerdictSchema } from "../../../wire/migrations.ts";
 import type { TrackedRequest, Tracking } from "../../pipeline/tracking.ts";
 import { type GuestSignal, KEY_CODES, KEYS_AT_ONCE_MAX } from "../../../model/keys.ts";
 import { type ErrorKind, fieldIssue } from "../../../model/error.ts";
-import { reasonOfEnd } from "../../../vm/migration/migration_progress.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
-import { msg, withFields } from "../../../model/message.ts";
+import { msg } from "../../../model/message.ts";
 
 /** Possible failures of run state changes. */
 const FAILURES: readonly ErrorKind[] = ["conflict", "refused", "unavailable", "timeout"];
@@ -304,8 +303,7 @@ export function addRunstateOperations(
     at: "vm",
     failures: FAILURES,
   }, async ({ uuid }) => {
-    const migration = await vms.migration(uuid);
-    return respondJson(200, { ...migration, ...withFields("reason", reasonOfEnd(migration.reason)) });
+    return respondJson(200, await vms.migration(uuid));
   });
 
   endpoints.add({

@@ -19,6 +19,8 @@ import type { VmItem } from "../../../client/vms.ts";
 import { mapConcurrently } from "../../../std/concurrently.ts";
 import { selectSnapshotOwners } from "../../changes/select_snapshots.ts";
 import { counted, nameList } from "../../output/human.ts";
+import { hasCode } from "../../../model/message_codes.ts";
+import type { MessageLike } from "../../../model/message.ts";
 
 type Body = BodyOf<"POST /vms/{uuid}/snapshots/revert">;
 
@@ -108,17 +110,18 @@ async function planRevert(cluster: Cluster, vm: Named, input: Input): Promise<Re
 
 async function revert({ vm, body, resumes }: Revert, options: ChangeOptions): Promise<Outcome> {
   const { name, start, stop: hasGuest } = body;
-  const then = (warning: string) =>
+  const then = (warning: MessageLike) =>
     !start
       ? ""
-      : resumes && !warning.includes("without its memory")
+      : resumes && !hasCode(warning, "memory_not_resumed")
       ? ", and resumed from its memory"
       : ", and started";
-  const reverting = (body: Body, then: (warning: string) => string): Change => ({
+  const reverting = (body: Body, then: (warning: MessageLike) => string): Change => ({
     vm,
     title: `Reverting ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/snapshots/revert", { uuid: vm.uuid, body }),
-    done: (_result, warning) => `reverted to ${name}${then(warning)}${warning && `; ${warning}`}`,
+    done: (_result, warning, declared) =>
+      `reverted to ${name}${then(declared ?? warning)}${warning && `; ${warning}`}`,
     details: () => ({ snapshot: name }),
     begun: "reverting",
   });

@@ -23,6 +23,7 @@ import { sanitize } from "../../../cli/output/sanitize.ts";
 import { networkIssue, networkName } from "../model/restore/networks.ts";
 import { reconnectedNets } from "./restored_nets.ts";
 import { planOnHost, type Restore, showCopy, shownIn, showNotes, showSteps } from "./restore_plans.ts";
+import { isFieldTooNew } from "../../../model/older_texts.ts";
 
 /** How many hosts are asked in search of an upgraded one. */
 const HOST_TRIES = 16;
@@ -112,7 +113,7 @@ async function hostFor(
 ): Promise<{ readonly host: string; readonly chosen?: string | undefined; readonly isOld?: boolean }> {
   const isOld = (host: string): Promise<boolean> =>
     cluster.verdictOn(requestFor("POST /vms", { body: { vmdef, host, uuid } }))
-      .then(() => false, (error) => isInvalid(error) && /\buuid\b/.test(error.message));
+      .then(() => false, (error) => isInvalid(error) && isFieldTooNew(error, "uuid"));
   const best = await placed(vmdef, cluster, input);
   if (!includes || best.host === "" || !await isOld(best.host)) return best;
   const ranking = best.chosen

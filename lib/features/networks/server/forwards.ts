@@ -28,6 +28,7 @@ import { EXTRA_ADDRESSES } from "./objects.ts";
 import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 import { allWarnings, mention, Message, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
+import { coded } from "../../../model/message_codes.ts";
 
 /** Each port of a range that maps to other ports is an element in nftables. */
 const SHIFTED_PORTS_MAX = 1_024;
@@ -190,7 +191,7 @@ export class Forwards {
     if (!network.nat) return msg`network "${name}" is not an overlay with NAT`;
     if (listen.includes(":") && !network.subnet6) return msg`network "${name}" has no IPv6 subnet`;
     const entry = inventory.vm(vm);
-    if (!entry) return msg`there is no VM ${vm}`;
+    if (!entry) return coded("no_such_vm", msg`there is no VM ${vm}`);
     if (macs.some((one) => one === (mac ?? one))) return undefined;
     return msg`${mention.vm(entry.name, vm)} has no NIC ${safe(mac ? `${mac} ` : "")}on network "${name}"`;
   }

@@ -29,6 +29,7 @@ import { Precedence } from "../model/shadowing.ts";
 import { EXTRA_ADDRESSES } from "./objects.ts";
 import { olderHosts } from "./older_hosts.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
+import { coded } from "../../../model/message_codes.ts";
 
 const NicsSchema = z.object({ nics: z.array(NicStateSchema), counters: EnforcedSchema.shape.counters });
 const VmSchema = z.object({ nics: z.array(NicStateSchema), enforced: EnforcedSchema.optional() });
@@ -171,7 +172,7 @@ export class Inspection {
   /** @param preferred the offset of an address to use instead of its NIC's first */
   async #endsOfVm(uuid: string, preferred?: number): Promise<readonly FamilyEnd[]> {
     const vm = this.o.inventory.vm(uuid);
-    if (!vm) throw new VirtxError("not_found", msg`There is no VM ${uuid}`);
+    if (!vm) throw new VirtxError("not_found", coded("no_such_vm", msg`There is no VM ${uuid}`));
     const { answers, failures } = await this.rollout.ask({ step: "enforced", vm: uuid }, VmSchema, [vm.host]);
     const { nics, enforced } = answers.get(vm.host) ?? {};
     if (!nics) {

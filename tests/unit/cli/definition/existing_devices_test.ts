@@ -181,7 +181,7 @@ Deno.test("a changed image is reported as ignored", () => {
   const notes = (old: Vmdef, image: string) => {
     const existing = new ExistingVm(old, {});
     updated(old, [8, { size: 16, image }], [], existing);
-    return [...existing.notes];
+    return [...existing.notes.keys()];
   };
   const old = vmOf([8, { size: 16, image: "v1" }]);
   assert.deepEqual(notes(old, "v1"), []);

@@ -7,6 +7,8 @@ import type { Attribute, Path } from "../schema/block.ts";
 import type { Edit } from "../schema/inspect.ts";
 import type { Session, View } from "./session.ts";
 import type { Creation } from "./creations.ts";
+import type { Message } from "../../../../model/message.ts";
+import type { IgnoredChoice } from "../../../../cli/definition/existing_vm.ts";
 
 /** An object that exists. */
 export interface Target {
@@ -42,6 +44,8 @@ export interface Attempt {
   readonly step: Step;
   /** Its warnings that it did not have before the edits. */
   readonly newWarnings: () => Promise<readonly string[]>;
+  /** See Plan.ignored. */
+  readonly ignored: ReadonlyMap<string, IgnoredChoice>;
 }
 
 /** What a kind of object needs as a resource, beyond the planner of apply. */
@@ -82,8 +86,8 @@ export interface Driver {
   readonly whyNotNamed?: (target: Target, name: string, session: Session) => string | undefined;
   /** For an object that belongs to a VM: whether the configuration now means that VM's successor. */
   readonly hasLostItsVm?: (state: Values, name: string, session: Session) => Promise<boolean>;
-  /** Part of the refusal that only says that the predecessor still exists. The cluster checks that last. */
-  readonly stillExists?: (predecessor: string) => string;
+  /** Whether it is the predecessor that has the place, by a refusal. The cluster checks that last. */
+  readonly isInTheWay?: (predecessor: string, refusal: Message) => boolean;
   /** Whether the cluster can only check a successor under a name that is free. */
   readonly needsFreeName?: (wanted: Values, prior: Values) => boolean;
 

@@ -10,6 +10,7 @@ import type { Session, View } from "./session.ts";
 import { digestOf } from "./creations.ts";
 import type { Driver, FixedEdit, NewObject, Target } from "./driver.ts";
 import { replicationDriver } from "./replications.ts";
+import { headingOf } from "../../../../model/message_codes.ts";
 
 export function namedObjectDriver(kind: Kind): Driver {
   const find = async (name: string, view: View): Promise<Target | undefined> =>
@@ -60,7 +61,7 @@ const SPECIAL_DRIVERS: ReadonlyMap<string, (common: Driver, kind: Kind) => Drive
     (common) => ({
       ...common,
       sensitive: ["value"],
-      stillExists: (name) => `the secret "${name}" is already for`,
+      isInTheWay: (name, { text }) => text.includes(`"${name}"`),
     }),
   ],
 ]);
@@ -128,7 +129,7 @@ function poolDriver(common: Driver): Driver {
   return {
     ...common,
     fixed: ["lun", "monitors", "user", "backups_only"],
-    stillExists: (name) => `${name}: a pool of another storage has that name`,
+    isInTheWay: (name, refusal) => headingOf(refusal).endsWith(name),
     needsFreeName: (wanted, prior) => wanted.lun !== null && wanted.lun !== prior.lun,
     outputs: [
       output("path", "string", "What a disk's pool is set to"),

@@ -14,6 +14,8 @@ import { nameTaken, type ResourceType } from "./resource_type.ts";
 import { keyOf } from "./run.ts";
 import type { Session } from "./session.ts";
 import { checkHandover } from "./vm_successor.ts";
+import { hasCode } from "../../../../model/message_codes.ts";
+import { isFieldTooNew } from "../../../../model/older_texts.ts";
 
 /** The object that a new one replaces. */
 type Predecessor = Target & Instance;
@@ -129,9 +131,9 @@ async function checkSuccessor(
 
 /** Throws a refusal, unless it is about the predecessor or assumed values, or its host lacks the check. */
 function requireExcused(type: ResourceType, config: Values, predecessor: string, refusal: VirtxError): void {
-  const expected = type.driver.stillExists?.(predecessor);
-  if (expected && refusal.message.includes(expected)) return;
-  if (refusal.issues.some(({ field, message }) => field === "replaces" && message === "is not known")) {
+  const { detail } = refusal;
+  if (hasCode(detail, "place_taken") && type.driver.isInTheWay?.(predecessor, detail)) return;
+  if (isFieldTooNew(refusal, "replaces")) {
     // -replace and taint have always worked with such hosts.
     if (config.allow_replacement !== true) return;
     throw new VirtxError("unimplemented", "A host is too old to check a replacement; upgrade it first");

@@ -14,6 +14,8 @@ import type { Report } from "./report.ts";
 import type { Plan, ResourceType } from "./resource_type.ts";
 import { keyOf } from "./run.ts";
 import type { Session, View } from "./session.ts";
+import { hasCode } from "../../../../model/message_codes.ts";
+import { messageAt } from "../../../../model/message.ts";
 
 /** The attributes in which forwards and jobs name VMs. The cluster records their UUIDs. */
 const VM_REFERENCES = ["vm", "only", "exclude"] as const;
@@ -119,7 +121,7 @@ export class UpdatePlanner {
       driver.whyNotNamed?.(target, config.name, session);
     if (misnamed) return [{ path: ["name"], reason: misnamed }];
     if (plan instanceof VirtxError) {
-      return plan.issues.filter(({ message }) => message.endsWith(", and cannot be changed"))
+      return plan.issues.filter((issue) => hasCode(messageAt(issue, "message"), "create_only"))
         .map(({ field, message }) => ({ path: pathOfField(type.block, field), reason: message }))
         .filter(({ path }) => edits.some((edit) => edit.path[0] === path[0]));
     }
@@ -133,7 +135,9 @@ export class UpdatePlanner {
       }
       return warnings;
     };
-    return edits.length === 0 ? [] : await driver.fixedEdits({ edits, step: plan.step, newWarnings });
+    return edits.length === 0
+      ? []
+      : await driver.fixedEdits({ edits, step: plan.step, newWarnings, ignored: plan.ignored });
   }
 
   #replacement(paths: readonly Path[]): Proposal {

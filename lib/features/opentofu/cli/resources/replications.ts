@@ -13,7 +13,7 @@ export function replicationDriver(common: Driver, kind: Kind): Driver {
     outputs: [output("vm_uuid", "string", "The UUID of the VM. A later VM of the same name is another one")],
     createOnly: [],
     fixed: ["remote"],
-    stillExists: () => "is replicated to another remote",
+    isInTheWay: () => true,
     async locate({ id, vm_uuid: recorded }, view): Promise<Target | undefined> {
       view.requireNotAtRemote(String(recorded || id));
       const found = (await vmsIn(view)).entries().find(([name, uuid]) =>

@@ -12,6 +12,7 @@ import { applyFlags, type View } from "./session.ts";
 import type { Driver, Target } from "./driver.ts";
 import { namedObjectDriver } from "./named_objects.ts";
 import { VM_DRIVER } from "./vms.ts";
+import type { IgnoredChoice } from "../../../../cli/definition/existing_vm.ts";
 
 const NAME: Attribute = {
   name: "name",
@@ -34,6 +35,8 @@ export interface Plan {
   readonly step: Planned;
   readonly site: Site;
   readonly warnings: string[];
+  /** For those warnings that say so, what the planner leaves different from the configuration. */
+  readonly ignored: ReadonlyMap<string, IgnoredChoice>;
   /** Those of its dry runs so far. */
   readonly effects: EffectList;
 }
@@ -115,7 +118,12 @@ export class ResourceType {
         return reply;
       },
     });
-    const own = { ...pending, cluster, input, warn: (text: string): void => void warnings.push(text) };
+    const ignored = new Map<string, IgnoredChoice>();
+    const warn = (text: string, choice?: IgnoredChoice): void => {
+      warnings.push(text);
+      if (choice) ignored.set(text, choice);
+    };
+    const own = { ...pending, cluster, input, warn };
     const planner = view.open(this.kind, uuid, own);
     const step = await (fields ? planner.plan(name, fields) : planner.planDeletion(name));
     if (step.skipped !== undefined) throw new VirtxError("host_unavailable", step.skipped);
@@ -123,6 +131,7 @@ export class ResourceType {
       step: { kind: this.kind.name, name, fields: fields ?? {}, ...step, after: [] },
       site: { ...view.site, ...own },
       warnings,
+      ignored,
       effects,
     };
   }

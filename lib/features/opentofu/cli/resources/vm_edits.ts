@@ -9,13 +9,14 @@ import { isValues, type Value, type Values } from "../protocol/values.ts";
 import type { Edit } from "../schema/inspect.ts";
 import type { Attempt, FixedEdit } from "./driver.ts";
 import { withoutSubject } from "./report.ts";
+import type { IgnoredChoice } from "../../../../cli/definition/existing_vm.ts";
 
-/** The planner's warnings that it leaves a VM different from its file, and the attributes that cause each. */
-const IGNORED: readonly (readonly [warning: RegExp, causes: readonly string[]])[] = [
-  [/^The image \S+ is ignored/, ["image", "template", "disk", "osdisk"]],
-  [/^The disk stays at /, ["pool", "path", "disk", "osdisk"]],
-  [/^(it stays on |host is ignored)/, ["host"]],
-];
+/** The attributes behind each choice that the planner may ignore. */
+const CAUSES: Readonly<Record<IgnoredChoice, readonly string[]>> = {
+  image: ["image", "template", "disk", "osdisk"],
+  place: ["pool", "path", "disk", "osdisk"],
+  host: ["host"],
+};
 
 /** The attributes of a NIC that have no effect on its addresses. */
 const NIC_TUNING = ["firewall", "bandwidth", "queues", "mtu", "model", "link"];
@@ -24,7 +25,9 @@ function isOf({ path }: Edit, ...names: readonly string[]): boolean {
   return names.includes(String(path.at(-1)));
 }
 
-export async function fixedEdits({ edits, step, newWarnings }: Attempt): Promise<readonly FixedEdit[]> {
+export async function fixedEdits(
+  { edits, step, newWarnings, ignored }: Attempt,
+): Promise<readonly FixedEdit[]> {
   const found: FixedEdit[] = [];
   const blame = (causes: readonly string[], why: string, among: readonly Edit[] = edits): void => {
     const edit = among.find((edit) => isOf(edit, ...causes));
@@ -32,8 +35,9 @@ export async function fixedEdits({ edits, step, newWarnings }: Attempt): Promise
       found.push({ path: edit.path, reason: `cannot be changed in place: ${why.replace(/\.$/, "")}` });
     }
   };
-  for (const warning of (await newWarnings()).map(withoutSubject)) {
-    for (const [pattern, causes] of IGNORED) if (pattern.test(warning)) blame(causes, warning);
+  for (const warning of await newWarnings()) {
+    const choice = ignored.get(warning);
+    if (choice) blame(CAUSES[choice], withoutSubject(warning));
   }
   const { def, now } = step.vm ?? {};
   // A disk that was enlarged by hand is no reason to replace its VM, so the edit must be of that very size.

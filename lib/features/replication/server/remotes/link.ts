@@ -137,7 +137,7 @@ function refusalOf(name: string, error: VirtxError): VirtxError {
  * A remote's message, as this cluster may use it. Its commands are for the remote, unless they are meant for
  * its caller. It vouches for nothing, since the remote does not know who may read it here.
  */
-export function fromRemote({ text, commands }: Message): Message {
+export function fromRemote({ text, commands, codes }: Message): Message {
   const here = commands.flatMap(({ index, text, args }) =>
     !FOR_THE_CALLER.test(text)
       ? { index, text, args, scope: "remote" }
@@ -146,5 +146,5 @@ export function fromRemote({ text, commands }: Message): Message {
       ? { index, text, args }
       : []
   );
-  return new Message(text, { subjects: [], commands: here, complete: false });
+  return new Message(text, { subjects: [], commands: here, complete: false, codes });
 }

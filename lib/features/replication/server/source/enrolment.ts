@@ -22,6 +22,7 @@ import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
+import { coded } from "../../../../model/message_codes.ts";
 
 const VERB = "replicate";
 
@@ -53,7 +54,7 @@ export async function enrol(
     if (remote && remote.id !== record.remote) {
       throw new VirtxError(
         "conflict",
-        msg`it is replicated to another remote; run [virtx replica delete] first`,
+        coded("place_taken", msg`it is replicated to another remote; run [virtx replica delete] first`),
       );
     }
     const unannounced = given.startalone && !record.settings.startalone

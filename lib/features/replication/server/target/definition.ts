@@ -26,6 +26,7 @@ import { arrivingNets, firewallLosses } from "./arriving_nets.ts";
 import type { ReplicaStore } from "./store.ts";
 import { NAME_ADVICE } from "../../../../vm/ownership/name_claims.ts";
 import { joined, messageAt, type MessageLike } from "../../../../model/message.ts";
+import { hasCode } from "../../../../model/message_codes.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover">;
@@ -89,7 +90,7 @@ export async function planPromotion(
       "conflict",
       joined(
         verdict.obstacles.map((obstacle) =>
-          obstacle.message.includes(NAME_ADVICE)
+          hasCode(messageAt(obstacle, "message"), "name_taken")
             ? obstacle.message.replace(NAME_ADVICE, "rename one of them, or promote it with --name")
             : messageAt(obstacle, "message")
         ),
@@ -98,8 +99,8 @@ export async function planPromotion(
     );
   }
   const messages = verdict.warnings.map(({ message }) => message);
-  const hindrances = verdict.warnings.map((warning) => messageAt(warning, "message")).filter(({ text }) =>
-    /^it (cannot|can never) start here/.test(text)
+  const hindrances = verdict.warnings.map((warning) => messageAt(warning, "message")).filter((warning) =>
+    hasCode(warning, "cannot_start")
   );
   const losses = await firewallLosses(
     site,
