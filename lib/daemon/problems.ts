@@ -17,7 +17,9 @@ import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
 
 const ANNOUNCE_MS = 1_000, ANSWER_MS = 3_000;
-const ANSWER_MAX_BYTES = 16 * 1024 * 1024;
+const ANSWER_MAX_BYTES = 64 * 1024 * 1024;
+/** How long a host that has shut down in an orderly way may be rebooting. */
+const REBOOT_MS = 600_000;
 
 export interface Problems extends ProblemUseCases {
   readonly merged: ProblemList;
@@ -52,7 +54,8 @@ export function openProblems(
     if (peer.prototype) throw new VirtxError("unimplemented", "it runs openSUSE/virtx");
     return await peers.askJson(peer, { path, timeoutMs: ANSWER_MS, signal }, ANSWER_MAX_BYTES);
   };
-  const hosts = () => hostViews(parts);
+  const shutdowns = new Map<string, number>();
+  const hosts = () => hostViews(parts, shutdowns);
   const merged = new ProblemList({
     self,
     hosts,
@@ -76,19 +79,26 @@ export function openProblems(
   return { merged, hosts, ask, local, list };
 }
 
+/** @param shutdowns when each host was first seen to be shut down, by the monotonic clock */
 function hostViews(
   { hostUuid, inventory, cluster, objects }: LocalHost & OtherHosts & SharedStorage,
+  shutdowns: Map<string, number>,
 ): HostView[] {
   const settings = once(() => objects.hostSettings.cached);
   return Array.from(inventory.hosts(), ({ uuid, def: { name }, cstate, ts }): HostView => {
     const conditions = cluster.conditionsOf(uuid);
-    const view = { uuid, name, conditions, digest: cluster.problemsDigestOf(uuid) };
-    if (uuid === hostUuid || cstate === HostState.active && !virtxdAway(conditions)) return view;
+    const isInMaintenance = settings().get(uuid)?.maintenance !== undefined;
+    const view = { uuid, name, conditions, digest: cluster.problemsDigestOf(uuid), isInMaintenance };
+    const isMachineUp = cstate === HostState.active;
+    if (uuid === hostUuid || isMachineUp && !virtxdAway(conditions)) {
+      shutdowns.delete(uuid);
+      return view;
+    }
     const { reason, since } = conditions[0] ??
       { reason: "it is shut down, or has left the cluster", since: ts };
-    return {
-      ...view,
-      down: { reason, since, severity: settings().get(uuid)?.maintenance ? "warning" : "critical" },
-    };
+    const mayBeRebooting = conditions.length === 0 &&
+      timers.now() - shutdowns.getOrInsert(uuid, timers.now()) < REBOOT_MS;
+    const severity = isInMaintenance || mayBeRebooting ? "warning" : "critical";
+    return { ...view, isMachineUp, down: { reason, since, severity } };
   });
 }

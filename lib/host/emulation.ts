@@ -42,6 +42,7 @@ export function reportEmulation(
     health.report(CAUSE, {
       code: "vm_emulated",
       reason: msg`${hostName} has KVM, but emulates ${listed(names)}`,
+      causes: names.map((name) => ({ key: name, reason: msg`${hostName} has KVM, but emulates ${name}` })),
     });
   } else health.clear(CAUSE);
 }

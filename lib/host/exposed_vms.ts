@@ -108,6 +108,10 @@ export class ExposedVms {
       code: "vm_exposed",
       subject: `vm:${uuid}`,
       reason: msg`the QEMU of VM "${mention.vm(name, uuid)}" has a defect: ${risks}`,
+      causes: exposures.map(({ risk, defect }) => ({
+        key: defect,
+        reason: msg`the QEMU of VM "${mention.vm(name, uuid)}" has a defect: ${risk} (${safe(defect)})`,
+      })),
       remedy: msg`To be safe, ${joined([...remedies.values()], "; ")}`,
     });
   }

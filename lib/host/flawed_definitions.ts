@@ -41,6 +41,13 @@ export class FlawedDefinitions {
     if (all.length === 0) return void this.#health.clear(CAUSE);
     const more = all.length > NAMED_MAX ? msg`; and those of ${all.length - NAMED_MAX} more VMs` : "";
     const reason = msg`definitions cannot be read: ${all.slice(0, NAMED_MAX).join("; ")}${more}`;
-    this.#health.report(CAUSE, { code: "definition_unreadable", reason });
+    const causes = Array.from(
+      this.#flawed,
+      ([key, { name, flaw }]) => ({
+        key,
+        reason: msg`the definition of VM "${name}" cannot be read: ${flaw}`,
+      }),
+    );
+    this.#health.report(CAUSE, { code: "definition_unreadable", reason, causes });
   }
 }

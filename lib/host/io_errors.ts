@@ -147,6 +147,10 @@ export class IoErrors {
     if (all.length === 0) return void health.clear(CAUSE);
     const which = msg`${safe(all.length === 1 ? "VM" : "VMs")} ${listed(all)}`;
     const reason = msg`${which} paused by an I/O error: check the storage`;
-    health.report(CAUSE, { code: "vm_io_error", reason });
+    const causes = Array.from(
+      this.#paused,
+      ([key, { name }]) => ({ key, reason: msg`VM "${name}" is paused by an I/O error` }),
+    );
+    health.report(CAUSE, { code: "vm_io_error", reason, causes });
   }
 }

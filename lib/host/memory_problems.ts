@@ -30,7 +30,11 @@ export function reportMemoryProblems<Vm extends NamedDemand>(
     if (oversized.length > 0) {
       const reason = msg`host ${def.name} has ${floorSize(total)} of ${safe(what)} in all, and can never start
         ${listed(oversized)}`;
-      health.report(`VMs larger than the ${what}`, { code: "vm_too_large", reason });
+      const causes = oversized.map((vm) => ({
+        key: vm.name,
+        reason: msg`host ${def.name} can never start ${listed([vm])}`,
+      }));
+      health.report(`VMs larger than the ${what}`, { code: "vm_too_large", reason, causes });
     } else health.clear(`VMs larger than the ${what}`);
     if (headroom < 0 && counted.length > 0) {
       const reason = msg`host ${def.name} lacks ${ceilSize(-headroom)} of ${

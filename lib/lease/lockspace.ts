@@ -21,6 +21,8 @@ import { missedAfterMs } from "./renewals.ts";
 const LOOK_MS = 5_000;
 /** The cause of the fault in {@link Health}. */
 const CAUSE = "leases";
+/** A join takes minutes after a crash, since sanlock first waits for the old lease of this host to expire. */
+const JOIN_MS = 600_000;
 
 /** Dependencies of {@link Lockspace}. */
 export interface LockspaceOptions {
@@ -228,6 +230,7 @@ export class Lockspace implements Disposable {
     health.report(CAUSE, {
       code: "leases_unavailable",
       reason: msg`no guest can start under leases: ${fault}`,
+      ...level === "info" && { expectedMs: JOIN_MS },
     });
     if (isNew) log[level]("leases cannot be used now", { reason: fault });
   }

@@ -62,7 +62,12 @@ export class SiteCertificate {
       `the certificate in use ${leftMs > 0 ? "expires" : "expired"} on ${dayOf(validUntil)}`;
     const reason = `${certificateFile}: ${[flaw, expiry].filter(Boolean).join("; ")}`;
     const severity = leftMs > 0 ? "warning" : "critical";
-    if (health.report(CAUSE, { code: "site_certificate", severity, reason })) {
+    const isExpiring = expiry && leftMs <= Math.min(WARN_MS, WARN_SHARE * (validUntil - validFrom));
+    const causes = [
+      ...flaw ? [{ key: "files", reason: `${certificateFile}: ${flaw}` }] : [],
+      ...isExpiring ? [{ key: "expiry", reason: `${certificateFile}: ${expiry}` }] : [],
+    ];
+    if (health.report(CAUSE, { code: "site_certificate", severity, reason, causes })) {
       log.warn("the site certificate needs attention", { reason });
     }
   }

@@ -10,7 +10,7 @@ import type { Clock } from "../std/clock.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Timers } from "../std/timers.ts";
-import type { ClusterProblem, HostProblems, Reported } from "../wire/problem_list.ts";
+import type { ClusterProblem, HostProblems, ProblemCause, Reported } from "../wire/problem_list.ts";
 
 const CONCURRENCY = 16;
 /** The least time between two requests to a host, and between polls of one that announces no digest. */
@@ -18,6 +18,24 @@ const RETRY_MS = 1_000, POLL_MS = 15_000;
 /** How long a restarted virtxd may take to find its faults again. */
 const SETTLE_MS = 150_000;
 const REASONS_MAX = 3;
+const CAUSES_MAX = 500;
+/** How long virtxd may take to restart, and how long it may wait for its services after a boot. */
+const RESTART_MS = 30_000;
+const BOOT_MS = 45_000;
+/** What a host lacks for a moment while it boots or shuts down. */
+const BOOT_CODES: ReadonlySet<string> = new Set<ProblemCode>([
+  "ca_unavailable",
+  "gossip_failing",
+  "host_port_blocked",
+  "host_unreachable",
+  "leases_unavailable",
+  "libvirt_unavailable",
+  "network_failed",
+  "pool_unavailable",
+  "secrets_unavailable",
+  "serf_unavailable",
+  "storage_unavailable",
+]);
 
 /** What gossip says about a host. */
 export interface HostView {
@@ -27,6 +45,9 @@ export interface HostView {
   readonly conditions: readonly HostCondition[];
   /** Set if it cannot be asked. */
   readonly down?: Pick<Reported, "reason" | "since" | "severity"> | undefined;
+  /** Whether only its virtxd is down, as during an upgrade. */
+  readonly isMachineUp?: boolean;
+  readonly isInMaintenance?: boolean;
 }
 
 interface ProblemListOptions {
@@ -36,6 +57,8 @@ interface ProblemListOptions {
   readonly local: () => HostProblems;
   readonly ask: (host: string) => Promise<HostProblems>;
   readonly vmName: (uuid: string) => string | undefined;
+  /** Marks the problems that are muted. */
+  readonly withMutes?: (problems: readonly ClusterProblem[]) => readonly ClusterProblem[];
   readonly clock: Clock;
   readonly timers: Pick<Timers, "now">;
 }
@@ -45,8 +68,13 @@ export interface Snapshot {
   /** The worst first, then the oldest. */
   readonly problems: readonly ClusterProblem[];
   readonly events: readonly ClusterProblem[];
-  /** Whether a problem that is no longer listed has ended. Its hosts may merely be down or restarting. */
-  readonly isOver: (problem: ClusterProblem) => boolean;
+  /**
+   * Whether a problem, or one cause of it, has ended now that it is no longer listed. Its hosts may merely be
+   * down or restarting.
+   */
+  readonly isOver: (problem: ClusterProblem, cause?: ProblemCause) => boolean;
+  /** Whether a boot or a restart explains a problem so far. */
+  readonly isExpected: (problem: ClusterProblem) => boolean;
 }
 
 interface Copy {
@@ -106,13 +134,25 @@ export class ProblemList {
 
   /** Answers from memory. */
   snapshot(): Snapshot {
-    const { self, timers, vmName } = this.#o;
+    const { self, clock, timers, vmName, withMutes } = this.#o;
     const now = timers.now(), own = { ...this.#o.local(), at: now };
     const hosts = new Map(this.#o.hosts().map((host) => [host.uuid, host]));
     const faults: Sighting[] = [], events: Sighting[] = [];
+    const unexpected = new Set<string>();
     for (const host of hosts.values()) {
       const copy = host.uuid === self ? { answer: own } : this.#copies.get(host.uuid);
-      for (const it of faultsOf(host, copy)) faults.push({ ...it, id: `${it.code}:${it.subject}`, host });
+      const { uptime, at } = copy?.answer ?? own;
+      const isBooting = uptime + now - at < BOOT_MS;
+      for (const fault of faultsOf(host, copy)) {
+        const id = `${fault.code}:${fault.subject}`;
+        const comesWithBoot = BOOT_CODES.has(fault.code);
+        const isRestarting = fault.code === "host_unreachable" && (!host.down || host.isMachineUp) &&
+          Math.abs(clock() - fault.since) < RESTART_MS;
+        if (!(fault.expected || isRestarting || comesWithBoot && isBooting)) unexpected.add(id);
+        const isPlanned = host.isInMaintenance && comesWithBoot && fault.subject === `host:${host.uuid}`;
+        const severity = isPlanned && fault.severity === "critical" ? "warning" : fault.severity;
+        faults.push({ ...fault, severity, id, host });
+      }
       for (const it of copy?.answer?.events ?? []) events.push({ ...it, host });
     }
     const named = (subject: string): ClusterProblem["subject"] => {
@@ -120,16 +160,18 @@ export class ProblemList {
       if (kind !== "host" && kind !== "vm") return { kind, name: key };
       return { kind, name: (kind === "vm" ? vmName(key) : hosts.get(key)?.name) ?? key, uuid: key };
     };
+    const problems = merged(faults, named);
     return {
-      problems: merged(faults, named),
+      problems: withMutes?.(problems) ?? problems,
       events: merged(events, named),
-      isOver: (problem) =>
-        problem.hosts.every(({ uuid }) => {
+      isExpected: ({ id }) => !unexpected.has(id),
+      isOver: (problem, cause) =>
+        (cause?.hosts ?? problem.hosts.map(({ uuid }) => uuid)).every((uuid) => {
           const host = hosts.get(uuid), copy = this.#copies.get(uuid);
           if (host === undefined || problem.code === "host_unreachable") return true;
           if (host.down || copy && !isCurrent(host, copy)) return false;
           const { started, uptime, at } = copy?.answer ?? own;
-          return started <= problem.since || uptime + now - at >= SETTLE_MS;
+          return started <= (cause ?? problem).since || uptime + now - at >= SETTLE_MS;
         }),
     };
   }
@@ -199,6 +241,7 @@ function merged(all: Sighting[], named: (subject: string) => ClusterProblem["sub
       group.filter((it) => it.host === host).map((it) => [it.reason, messageAt(it, "reason")]),
     );
     const objects = [...new Set(group.flatMap((it) => it.objects ?? []))].sort();
+    const causes = causesOf(group);
     return {
       id,
       code,
@@ -212,6 +255,27 @@ function merged(all: Sighting[], named: (subject: string) => ClusterProblem["sub
       hosts: Array.from(new Set(group.map((it) => it.host)), ({ uuid, name }) => ({ uuid, name })).sort(
         byName,
       ),
+      ...causes.length > 0 && { causes },
     };
   });
+}
+
+/** @param sightings of one problem, the worst first */
+function causesOf(sightings: readonly Sighting[]): ProblemCause[] {
+  const causes = new Map<string, ProblemCause & { hosts: string[]; since: number }>();
+  for (const sighting of sightings) {
+    const { severity, host: { uuid } } = sighting;
+    for (const cause of sighting.causes ?? []) {
+      const { id, since } = cause;
+      const known = causes.get(id);
+      if (known) {
+        known.since = Math.min(known.since, since);
+        if (!known.hosts.includes(uuid)) known.hosts.push(uuid);
+      } else if (causes.size < CAUSES_MAX) {
+        const { reason = "", reason_fields } = cause.reason === undefined ? sighting : cause;
+        causes.set(id, { id, severity, since, reason, ...reason_fields && { reason_fields }, hosts: [uuid] });
+      }
+    }
+  }
+  return [...causes.values()];
 }

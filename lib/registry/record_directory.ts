@@ -203,6 +203,7 @@ export class RecordDirectory<T> {
       code: "record_unreadable",
       subject: `object:${directory}`,
       reason: describe(`${tree.at(`${directory}/${first}`)}${more}`),
+      causes: names.map((name) => ({ key: name, reason: describe(tree.at(`${directory}/${name}`)) })),
     });
   }
 

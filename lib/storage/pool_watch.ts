@@ -270,7 +270,13 @@ export class PoolWatch implements Disposable {
     if (failures.length === 0 || !this.#pools.has(path)) return void health.clear(cause);
     const reason = failedCheckText(path, failures);
     const severity = failures.some(({ missesLocks }) => missesLocks) ? "critical" : "warning";
-    if (health.report(cause, { code: "pool_check_failed", subject: `pool:${path}`, severity, reason })) {
+    const causes = failures.map((failure) => ({
+      key: failure.host,
+      reason: failedCheckText(path, [failure]),
+    }));
+    if (
+      health.report(cause, { code: "pool_check_failed", subject: `pool:${path}`, severity, reason, causes })
+    ) {
       log.warn("a pool has failed its check", { reason: String(reason) });
     }
   }

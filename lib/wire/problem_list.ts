@@ -20,16 +20,46 @@ const Reported = z.object({
   remedy: text("What to do"),
   remedy_fields: MessageFieldsSchema,
 });
-export type Reported = z.DataOf<typeof Reported>;
+
+/** Hosts up to 0.6 send neither field. */
+const ReportedFault = Reported.extend({
+  causes: z.array(
+    z.object({
+      id: z.string(),
+      since: timestamp("When it was first seen"),
+      reason: text("Missing if it is that of the whole fault").optional(),
+      reason_fields: MessageFieldsSchema,
+    }),
+  ).optional(),
+  expected: z.boolean().optional().describe("It is part of normal work so far, and is not notified"),
+});
+export type Reported = z.DataOf<typeof ReportedFault>;
 
 export const HostProblemsSchema = z.object({
   digest: z.int(),
   started: timestamp("Start of virtxd"),
   uptime: z.number().openapi({ description: "Milliseconds" }),
-  faults: z.array(Reported),
+  faults: z.array(ReportedFault),
   events: z.array(Reported.extend({ id: z.string() })),
 });
 export type HostProblems = z.DataOf<typeof HostProblemsSchema>;
+
+export const ProblemCauseSchema = Reported.pick({
+  severity: true,
+  since: true,
+  reason: true,
+  reason_fields: true,
+}).extend({
+  id: text("Unique within the problem. Subjects that have the same cause share it"),
+  hosts: z.array(text("The UUID of a host that reports it")),
+}).openapi("ProblemCause");
+export type ProblemCause = z.DataOf<typeof ProblemCauseSchema>;
+
+export const ProblemMuteSchema = z.object({
+  until: timestamp("When the mute ends, unless the problem gets worse before"),
+  by: text("Who has muted it"),
+  note: z.string(),
+}).openapi("ProblemMute");
 
 export const ClusterProblemSchema = Reported.extend({
   id: text("The same on every host"),
@@ -40,6 +70,10 @@ export const ClusterProblemSchema = Reported.extend({
   }),
   hosts: z.array(z.object({ uuid: z.string(), name: z.string() }))
     .openapi({ description: "The hosts that have the problem" }),
+  causes: z.array(ProblemCauseSchema).optional().openapi({
+    description: "What keeps it open, the worst first. Missing if a host does not report causes",
+  }),
+  muted: ProblemMuteSchema.optional(),
   remedies: RemediesSchema,
 }).openapi("ClusterProblem");
 export type ClusterProblem = z.DataOf<typeof ClusterProblemSchema>;

@@ -82,6 +82,8 @@ function confined(problem: ClusterProblem, visible: readonly string[]): ClusterP
   return [{
     ...problem,
     hosts,
+    causes: undefined,
+    muted: problem.muted && { ...problem.muted, by: "", note: "" },
     reason: "details need a token for all hosts",
     reason_fields: undefined,
     remedy: "Ask an administrator",

@@ -70,7 +70,12 @@ export class Notices {
     const reason =
       `kept out of the cluster, because another machine has the same host UUID: ${names.join(", ")}. ` +
       "The log of virtxd there says how to give each one of its own";
-    if (health.report(TWINS, { code: "host_duplicate", subject: "cluster", reason })) {
+    const causes = members.map(({ name, address }) => ({
+      key: name,
+      reason:
+        `"${name}" at ${address} is kept out of the cluster, because another machine has the same host UUID`,
+    }));
+    if (health.report(TWINS, { code: "host_duplicate", subject: "cluster", reason, causes })) {
       log.warn("a machine is kept out", { reason });
     }
   }

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { createHash } from "node:crypto";
 import * as z from "zod";
+import type { FaultCause } from "../../diagnostics/health.ts";
+import { msg, safe } from "../../model/message.ts";
 import { type Backup, BACKUP_NAME, describeDamage } from "../../model/storage/backup.ts";
 import { OWN_DIRECTORY } from "../../model/paths.ts";
 import { isUuid } from "../../model/uuid.ts";
@@ -24,9 +26,11 @@ type Alert = z.infer<typeof AlertSchema>;
 /** An index of faulty backups on the shared storage, so that every host reports them without a scan. */
 export class BackupAlerts {
   readonly #directory: AtomicDirectory;
+  readonly #fault: string;
 
   /** @param tree /vms/ds */
   constructor(tree: Tree, fault: "damaged" | "unrestorable" = "damaged") {
+    this.#fault = fault;
     this.#directory = new AtomicDirectory({ tree, directory: `${OWN_DIRECTORY}/${fault}-backups` });
   }
 
@@ -52,15 +56,25 @@ export class BackupAlerts {
     return content && new TextDecoder().decode(content);
   }
 
-  /** The first alerts, and the number of the others. */
-  async read(): Promise<{ readonly alerts: readonly Alert[]; readonly more: number }> {
-    const files = await this.#directory.names(), alerts: Alert[] = [];
+  /** The first alerts, the number of the others, and all of them as the causes of a problem. */
+  async read(): Promise<
+    { readonly alerts: readonly Alert[]; readonly more: number; readonly causes: FaultCause[] }
+  > {
+    const files = await this.#directory.names();
+    const alerts = new Map<string, Alert>();
     for (const file of files.slice(0, READ_MAX)) {
       const content = await this.#directory.read(file, ALERT_MAX_BYTES);
       const alert = content && AlertSchema.safeParse(parseIfJson(content)).data;
-      if (alert) alerts.push(alert);
+      if (alert) alerts.set(file, alert);
     }
-    return { alerts, more: files.length - alerts.length };
+    const causes = files.map((file) => {
+      const [vm = ""] = file.split(".");
+      return {
+        key: file,
+        reason: alerts.get(file)?.reason ?? msg`VM ${vm} has ${safe(this.#fault)} backups`,
+      };
+    });
+    return { alerts: [...alerts.values()], more: files.length - alerts.size, causes };
   }
 }
 

@@ -35,7 +35,11 @@ export async function watchLease(o: LeaseWatchOptions): Promise<void> {
   if (waiting.length === 0) health.clear("lost leases");
   else {
     const reason = msg`the host's lease expired, which ended ${named(waiting)}`;
-    health.report("lost leases", { code: "vm_lease_lost", reason });
+    const causes = waiting.map((vm) => ({
+      key: vm,
+      reason: msg`the host's lease expired, which ended ${named([vm])}`,
+    }));
+    health.report("lost leases", { code: "vm_lease_lost", reason, causes });
   }
 
   const left = await leases.secondsLeft(o.isStorageAway());

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDefect } from "../../diagnostics/defect.ts";
-import type { Health } from "../../diagnostics/health.ts";
+import type { FaultCause, Health } from "../../diagnostics/health.ts";
 import { type Tpm, tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import type { DomainSummary } from "../../domain_xml/mod.ts";
 import type { LocalDomain } from "../../host/local_domains.ts";
@@ -34,7 +34,7 @@ export class TpmMirror {
 
   async look(): Promise<void> {
     const { monitor, storage, vmRecords, locks, health } = this.o;
-    let failure: unknown;
+    const causes: FaultCause[] = [];
     for (const { uuid, summary, arriving, runstate } of this.#domainsWithTpm()) {
       const known = this.#known.get(summary);
       if (known?.tpm === undefined || arriving) continue;
@@ -48,12 +48,16 @@ export class TpmMirror {
         if (await storage.tpm.publish(known.tpm, isOwn)) known.stamp = stamp;
       } catch (error) {
         if (isDefect(error)) throw error;
-        failure ??= error;
+        causes.push({
+          key: uuid,
+          reason: msg`a failover of VM "${summary.name}" would lose recent TPM changes: ${
+            errorDetail(error)
+          }`,
+        });
       }
     }
-    if (failure === undefined) return void health?.clear("tpm");
-    const reason = msg`a failover would lose recent TPM changes: ${errorDetail(failure)}`;
-    health?.report("tpm", { code: "tpm_not_mirrored", reason });
+    if (causes[0] === undefined) return void health?.clear("tpm");
+    health?.report("tpm", { code: "tpm_not_mirrored", reason: causes[0].reason, causes });
   }
 
   #domainsWithTpm(): readonly LocalDomain[] {

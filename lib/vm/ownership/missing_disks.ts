@@ -65,11 +65,11 @@ export class MissingDisks {
       }
       if (missing.length > 0) lacking.set(uuid, `VM "${name}" (${uuid}): ${missing.join(", ")}`);
     }
-    this.#report([...lacking].flatMap(([uuid, told]) => this.#lacking.has(uuid) ? told : []));
+    this.#report([...lacking].filter(([uuid]) => this.#lacking.has(uuid)));
     this.#lacking = lacking;
   }
 
-  #report(vms: readonly string[]): void {
+  #report(vms: readonly (readonly [uuid: string, disks: string])[]): void {
     const { monitor, health, hostName, log } = this.#o;
     if (vms.length === 0) {
       if (health.clear(CAUSE)) log.info("all VMs have their disks again");
@@ -77,10 +77,11 @@ export class MissingDisks {
     }
     const more = vms.length > NAMED_MAX ? msg`; and those of ${vms.length - NAMED_MAX} more VMs` : "";
     const reason = msg`disks do not exist on host ${hostName(monitor.uuid)}: ${
-      vms.slice(0, NAMED_MAX).join("; ")
+      vms.slice(0, NAMED_MAX).map(([, disks]) => disks).join("; ")
     }${more};
         compare with other hosts what is mounted below ${safe(IMAGES_ROOT)}`;
-    if (health.report(CAUSE, { code: "disk_missing", reason })) {
+    const causes = vms.map(([key, disks]) => ({ key, reason: msg`disks do not exist for ${disks}` }));
+    if (health.report(CAUSE, { code: "disk_missing", reason, causes })) {
       log.error("VMs lack disks", { reason: String(reason) });
     }
   }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { msg } from "../../model/message.ts";
-import type { Health } from "../../diagnostics/health.ts";
+import type { FaultCause, Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { DomainSummary } from "../../domain_xml/summary.ts";
@@ -71,7 +71,7 @@ export class UnrecordedDisks {
       else this.#recorded.add(summary);
     });
     const users = await this.#users(new Set([...lacking.values()].flat()));
-    const contested: string[] = [];
+    const contested: FaultCause[] = [];
     await this.#each(vms.filter(({ uuid }) => lacking.has(uuid)), async ({ uuid, summary }) => {
       const others = new Map<string, string>();
       const disks = lacking.get(uuid) ?? [];
@@ -81,9 +81,10 @@ export class UnrecordedDisks {
       }
       const taken = await record(uuid, disks.filter((path) => !others.has(path)));
       for (const [path, user] of [...others, ...taken]) {
-        contested.push(
-          `"${path}" of VM "${summary.name}" (${uuid}) also belongs to ${user}${sharingHint(path)}`,
-        );
+        contested.push({
+          key: `${uuid} ${path}`,
+          reason: `"${path}" of VM "${summary.name}" (${uuid}) also belongs to ${user}${sharingHint(path)}`,
+        });
       }
     });
     this.#report(contested);
@@ -120,7 +121,7 @@ export class UnrecordedDisks {
     return users;
   }
 
-  #report(contested: readonly string[]): void {
+  #report(contested: readonly FaultCause[]): void {
     const { health, log } = this.#o;
     if (contested.length === 0) {
       if (health.clear(CAUSE)) log.info("each disk belongs to one VM again");
@@ -128,9 +129,9 @@ export class UnrecordedDisks {
     }
     const more = contested.length > NAMED_MAX ? msg`; and ${contested.length - NAMED_MAX} more` : "";
     const reason = msg`disks belong to several VMs, which destroy them if they run at the same time: ${
-      contested.slice(0, NAMED_MAX).join("; ")
+      contested.slice(0, NAMED_MAX).map(({ reason }) => reason).join("; ")
     }${more}`;
-    if (health.report(CAUSE, { code: "disk_shared", reason })) {
+    if (health.report(CAUSE, { code: "disk_shared", reason, causes: contested })) {
       log.error("VMs have the same disks", { reason: String(reason) });
     }
   }

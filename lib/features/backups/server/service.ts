@@ -190,7 +190,7 @@ export class BackupService implements LazyBackups {
   /** Reports the damage that any host has found. */
   async reportDamagedBackups(health: Health): Promise<void> {
     const { storage } = this.#o;
-    const { alerts, more } = await storage.backupAlerts.read();
+    const { alerts, more, causes } = await storage.backupAlerts.read();
     const reasons: MessageLike[] = alerts.map(({ reason }) => reason);
     if (more > 0) reasons.push(msg`${more} more VMs have damaged backups; see [virtx backup list]`);
     if (reasons.length === 0) health.clear("damaged backups");
@@ -199,6 +199,7 @@ export class BackupService implements LazyBackups {
         code: "backup_damaged",
         subject: "cluster",
         reason: joined(reasons, "; "),
+        causes,
       });
     }
     for (const alert of alerts) await (await storage.backups()).reviewIfGone(alert);
@@ -206,7 +207,7 @@ export class BackupService implements LazyBackups {
 
   /** Reports the backups that any host has found intact, but with a definition that would not restore. */
   async reportUnrestorableBackups(health: Health): Promise<void> {
-    const { alerts, more } = await this.#o.storage.restoreAlerts.read();
+    const { alerts, more, causes } = await this.#o.storage.restoreAlerts.read();
     const reasons = alerts.map(({ reason }) => reason);
     if (more > 0) reasons.push(`${more} more VMs have such backups; verify the backups to list them`);
     if (reasons.length === 0) return void health.clear("unrestorable backups");
@@ -214,6 +215,7 @@ export class BackupService implements LazyBackups {
       code: "backup_unrestorable",
       subject: "cluster",
       reason: reasons.join("; "),
+      causes,
     });
     for (const alert of alerts) await (await this.backups()).restorability.reviewIfGone(alert);
   }

@@ -44,6 +44,7 @@ export async function reportFailoverCapacity(parts: HaParts): Promise<void> {
   const reason = msg`if host ${hostName(parts, self)} fails, no other host has the memory for ${names} (${
     why ?? ""
   })`;
+  // One cause: which VMs would be left over changes with every placement.
   health.report(CAUSE, { code: "ha_no_capacity", reason });
 }
 

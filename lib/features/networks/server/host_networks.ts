@@ -512,7 +512,7 @@ export class HostNetworks implements AsyncDisposable {
     const host = this.#hostName;
     for (const [name, problem] of this.#problems) {
       const reason = msg`network "${name}" does not work on ${host}: ${problem}`;
-      if (problem) yield { code: "network_failed", subject: `object:networks/${name}`, reason };
+      if (problem) yield { code: "network_failed", subject: `object:networks/${name}`, reason, cause: host };
     }
     const blocked = plan.networks.filter((network) => blockade(this.#notes, network));
     if (blocked[0]) {
@@ -521,6 +521,10 @@ export class HostNetworks implements AsyncDisposable {
         code: "network_blocked",
         objects,
         reason: msg`on ${host}, ${blockade(this.#notes, blocked[0])}`,
+        causes: blocked.map((network) => ({
+          key: network.name,
+          reason: msg`on ${host}, ${blockade(this.#notes, network)} in network "${network.name}"`,
+        })),
       };
     }
     for (
@@ -545,6 +549,7 @@ export class HostNetworks implements AsyncDisposable {
         code: "nic_unfiltered",
         subject: `vm:${vm}`,
         reason: joined(nics.map((nic) => messageAt(nic, "problem")), "; "),
+        causes: nics.map((nic) => ({ key: nic.mac, reason: messageAt(nic, "problem") })),
       };
     }
     // UDP is left out, because a client's socket looks like a server's.

@@ -6,6 +6,8 @@ import * as z from "../../../wire/zod.ts";
 
 export const LEDGER_PATH = "/cluster/notified";
 
+export const DAY_S = 86_400;
+
 const WEBHOOK_FORMATS = ["generic", "slack", "teams", "discord", "ntfy"] as const;
 export type WebhookFormat = (typeof WEBHOOK_FORMATS)[number];
 
@@ -23,6 +25,11 @@ export const NotifyTargetSchema = z.object({
   severity: z.enum(SEVERITIES),
   only: z.array(z.string()),
   except: z.array(z.string()),
+  remind: z.number().optional().describe(
+    "Seconds between reminders of open critical problems; 0 or missing: none",
+  ),
+  summary: z.boolean().optional().describe("Whether it gets the weekly summary"),
+  heartbeat: z.number().optional().describe("Seconds between calls, if it is a heartbeat"),
 }).openapi("NotifyTarget");
 export type NotifyTarget = z.DataOf<typeof NotifyTargetSchema>;
 
@@ -33,6 +40,11 @@ export function matchesCode(pattern: string, code: string): boolean {
 
 export function isWebhook({ url }: Pick<NotifyTarget, "url">): boolean {
   return /^https?:/i.test(url);
+}
+
+/** Whether people read its messages, so that one event is one message however many subjects it has. */
+export function isForPeople(target: Pick<NotifyTarget, "url" | "format">): boolean {
+  return !isWebhook(target) || (target.format ?? "generic") !== "generic";
 }
 
 /** Whether a target keeps a password or a signing key among the cluster's secrets. */
@@ -72,6 +84,16 @@ export const NotifyOptionsSchema = z.strictObject({
   severity: z.enum(SEVERITIES).optional().describe("The lowest severity to send; by default warning"),
   only: Codes.describe("Send only these codes. A trailing * matches any rest"),
   except: Codes.describe("Never send these codes"),
+  remind: z.int().min(0).max(30 * DAY_S).refine(
+    (seconds) => seconds === 0 || seconds >= 60,
+    "must be 0, or at least a minute",
+  ).optional()
+    .describe(
+      "Seconds between reminders of open critical problems, or 0 for none; by default a day for mail",
+    ),
+  summary: z.boolean().optional().describe("Send the weekly summary; only for mail, and by default true"),
+  heartbeat: z.int().min(10).max(DAY_S).optional()
+    .describe("Send no notifications, but get the URL at this interval in seconds while a host can notify"),
 }).openapi("NotifyOptions");
 export type NotifyOptions = z.DataOf<typeof NotifyOptionsSchema>;
 
@@ -87,6 +109,11 @@ export type NotifyUpdate = z.DataOf<typeof NotifyUpdateSchema>;
 
 /** By problem ID: the number of its latest notification, and the problem while it is open. */
 export const LedgerSchema = z.array(
-  z.object({ id: z.string(), n: z.int(), open: ClusterProblemSchema.optional() }),
+  z.object({
+    id: z.string(),
+    n: z.int(),
+    time: timestamp("Of that notification. Missing up to version 0.6").optional(),
+    open: ClusterProblemSchema.optional(),
+  }),
 );
 export type Ledger = z.DataOf<typeof LedgerSchema>;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
 import type { WebhookFormat } from "../schema/targets.ts";
-import { type Batch, mailText, summaryOf, webhookPayload, worstFirst } from "./message.ts";
+import { type Batch, isGoodNews, mailText, summaryOf, webhookPayload, worstFirst } from "./message.ts";
 
 /** The body of a webhook request, and the headers that go with it. */
 interface Content {
@@ -79,7 +79,7 @@ function ntfyHeaders(batch: Batch): Content["headers"] {
   return {
     "content-type": "text/plain; charset=utf-8",
     "x-title": `=?UTF-8?B?${title}?=`, // RFC 2047
-    "x-priority": NTFY_PRIORITIES[worst && worst.type !== "resolved" ? worst.problem.severity : "info"],
+    "x-priority": NTFY_PRIORITIES[worst && !isGoodNews(worst) ? worst.problem.severity : "info"],
   };
 }
 

@@ -8,7 +8,7 @@ import type { Clock } from "../../../std/clock.ts";
 import { Coalescer } from "../../../std/coalescer.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import type { Timers } from "../../../std/timers.ts";
-import type { Ledger, NotifyTarget } from "../schema/targets.ts";
+import { isForPeople, type Ledger, type NotifyTarget } from "../schema/targets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Snapshot } from "../../../problems/problem_list.ts";
 import type { Batch } from "./message.ts";
@@ -16,6 +16,9 @@ import { entryOf, Outbox, StoredOutbox } from "./outbox.ts";
 
 /** How long a notice waits for others, and the pause between two messages. */
 const GROUP_MS = 3_000, PAUSE_MS = 15_000;
+/** A message for people waits until no notice has come for a while, but not for ever. */
+const QUIET_MS = 8_000;
+const GATHER_MAX_MS = 40_000;
 /** How long a sender leaves a notice to the one before it. Longer than a pause and a delivery. */
 const STANDBY_MS = 60_000;
 const RETRY_MS = 4_000, RETRY_MAX_MS = 120_000;
@@ -99,7 +102,7 @@ export class Notifier implements AsyncDisposable {
     for (const channel of channels) {
       if (channel.delivery || timers.now() < channel.notBefore) continue;
       // A host that has just become a sender learns what is open, so that it can report the end.
-      if (!this.#hasWaited(channel, GROUP_MS) && !(isSender && channel.senders !== order.join())) continue;
+      if (!this.#isGathered(channel) && !(isSender && channel.senders !== order.join())) continue;
       channel.senders = order.join();
       inBackground(channel.delivery = this.#deliver(channel).finally(() => channel.delivery = undefined));
     }
@@ -107,6 +110,14 @@ export class Notifier implements AsyncDisposable {
 
   #hasWaited({ outbox: { queue: [oldest] } }: Channel, ms: number): boolean {
     return oldest !== undefined && this.#o.timers.now() - oldest.at >= ms;
+  }
+
+  #isGathered(channel: Channel): boolean {
+    const { queue, target } = channel.outbox;
+    if (!isForPeople(target)) return this.#hasWaited(channel, GROUP_MS);
+    const newest = queue.at(-1);
+    return newest !== undefined && this.#o.timers.now() - newest.at >= QUIET_MS ||
+      this.#hasWaited(channel, GATHER_MAX_MS);
   }
 
   async #deliver(channel: Channel): Promise<void> {
@@ -123,15 +134,17 @@ export class Notifier implements AsyncDisposable {
       ),
     );
     let pauseMs = 0;
-    if (this.#hasWaited(channel, GROUP_MS + [...senders(), self].indexOf(self) * STANDBY_MS)) {
-      const notices = outbox.queue.slice(0, BATCH_MAX), { dropped } = outbox;
+    const rank = [...senders(), self].indexOf(self);
+    if (this.#isGathered(channel) && this.#hasWaited(channel, GROUP_MS + rank * STANDBY_MS)) {
+      const max = isForPeople(target) ? Infinity : BATCH_MAX;
+      const notices = outbox.queue.slice(0, max), { dropped } = outbox;
       try {
         this.#report(target, await send(target, { notices, dropped }));
         log.info("notification sent", { target: target.name, notices: notices.length });
         outbox.dropped -= dropped;
         outbox.acknowledge(notices.map(entryOf));
         channel.failures = 0;
-        if (notices.length < BATCH_MAX) pauseMs = PAUSE_MS;
+        if (notices.length < max) pauseMs = PAUSE_MS;
       } catch (error) {
         logFailure(log, "warn", "cannot send a notification", error, { target: target.name });
         pauseMs = Math.min(RETRY_MS * 2 ** channel.failures++, RETRY_MAX_MS);

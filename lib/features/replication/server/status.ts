@@ -87,7 +87,11 @@ export function discardFaults(
     const { count, names } = discards;
     const more = count > names.length ? msg`, and ${count - names.length} more` : "";
     const reason = msg`remote "${name}" has deleted the replicas of ${names.join(", ")}${more}`;
-    faults.set(`${id} ${code}`, { code, subject: `object:remotes/${name}`, reason });
+    const causes = names.map((vm) => ({
+      key: vm,
+      reason: msg`remote "${name}" has deleted the replica of VM "${vm}"`,
+    }));
+    faults.set(`${id} ${code}`, { code, subject: `object:remotes/${name}`, reason, causes });
   }
   return faults;
 }

@@ -7,15 +7,18 @@ import { type Batch, webhookPayload } from "../../../../lib/features/notificatio
 
 const NAME = "日本 <!channel> @everyone ``` [a](b) &";
 
-function notice(severity: Severity, name: string): Batch["notices"][number] {
+function notice(severity: Severity, name: string, code = "x"): Batch["notices"][number] {
   const subject = { kind: "vm", name } as const;
-  const problem = { id: name, code: "x", severity, subject, since: 0, reason: name, remedy: "", hosts: [] };
+  const problem = { id: name + code, code, severity, subject, since: 0, reason: name, remedy: "", hosts: [] };
   return { type: "problem", n: 1, time: 0, problem };
 }
 
-/** As many as a message can have, with the worst one last. */
+/** Too many events for one message, with the worst one last. */
 const BURST: Batch = {
-  notices: [...Array.from({ length: 99 }, () => notice("info", "😀".repeat(20))), notice("critical", NAME)],
+  notices: [
+    ...Array.from({ length: 99 }, (_, n) => notice("info", "😀".repeat(20), `x${n}`)),
+    notice("critical", NAME),
+  ],
   dropped: 0,
 };
 

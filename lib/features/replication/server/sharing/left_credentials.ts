@@ -19,6 +19,7 @@ export function reportLeftCredentials(tokens: readonly StoredToken[], health: He
     code: "visitor_credentials",
     subject: "cluster",
     reason: `visitors from a remote have created ${listed(names, LISTED_MAX)}`,
+    causes: names.map((name) => ({ key: name, reason: `a visitor from a remote has created ${name}` })),
     ...areInUse && { severity: "info" },
   });
 }

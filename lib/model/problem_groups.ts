@@ -1,0 +1,64 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Decides which problems are one event to a reader: one row at a terminal or in the web UI, one block of a mail. */
+import { listed } from "../std/listed.ts";
+
+/** What grouping reads of a problem. */
+export interface Groupable {
+  readonly code: string;
+  readonly severity: string;
+  readonly subject: { readonly kind: string; readonly name: string; readonly uuid?: string | undefined };
+  readonly reason: string;
+  readonly causes?: readonly { readonly id: string }[] | undefined;
+  readonly muted?: object | undefined;
+}
+
+export type Group<T> = readonly [T, ...T[]];
+
+/** So many problems of one kind share a row even if each has a cause of its own. */
+const CROWD = 4;
+const PLURALS: Readonly<Record<string, string>> = { vm: "VMs", host: "hosts", pool: "pools" };
+
+/**
+ * Groups the problems that have the same code, severity and causes, in the order of their first members.
+ * @param partOf keeps problems apart that differ in something else, such as their server
+ */
+export function groupProblems<T extends Groupable>(
+  problems: readonly T[],
+  partOf: (problem: T) => string = () => "",
+): Group<T>[] {
+  const kindOf = (problem: T): string =>
+    [problem.code, problem.severity, problem.subject.kind, !problem.muted, partOf(problem)].join(" ");
+  const keyOf = (problem: T): string =>
+    [kindOf(problem), ...(problem.causes ?? []).map(({ id }) => id).sort()].join(" ");
+  const alone = [...Map.groupBy(problems, keyOf).values()].filter(({ length }) => length === 1).flat();
+  const crowded = new Set(
+    [...Map.groupBy(alone, kindOf).values()].filter(({ length }) => length >= CROWD).flat(),
+  );
+  return groupsBy(problems, (problem) => crowded.has(problem) ? `any ${kindOf(problem)}` : keyOf(problem));
+}
+
+/**
+ * Splits a group by the wording of its reasons, whatever their numbers and subjects, with the most common
+ * first. It only chooses the examples that a reader sees, so that a rare reason is not lost among the others.
+ */
+export function byWording<T extends Groupable>(group: readonly T[]): Group<T>[] {
+  const wordingOf = ({ reason, subject: { name, uuid = name } }: T): string =>
+    reason.replaceAll(uuid, "").replace(/\d+(\.\d+)?( ?[KMGT]iB)?/g, "")
+      .replaceAll(name.replace(/^.*\/|\d+/g, ""), "");
+  return groupsBy(group, wordingOf).sort((a, b) => b.length - a.length);
+}
+
+/** "vm web1", or "26 VMs". */
+export function subjectsText(group: Group<Groupable>): string {
+  const { kind, name } = group[0].subject;
+  return group.length === 1 ? `${kind} ${name}`.trim() : `${group.length} ${PLURALS[kind] ?? "objects"}`;
+}
+
+/** "web1, web2 and 24 more". */
+export function subjectNames(group: readonly Groupable[], max: number): string {
+  return listed(group.map(({ subject }) => subject.name), max);
+}
+
+function groupsBy<T>(items: readonly T[], keyOf: (item: T) => string): Group<T>[] {
+  return [...Map.groupBy(items, keyOf).values()] as unknown as Group<T>[];
+}
