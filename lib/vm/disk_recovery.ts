@@ -5,26 +5,26 @@ import type { Logger } from "../diagnostics/log.ts";
 import type { DomainSummary } from "../domain_xml/mod.ts";
 import { readMark } from "../domain_xml/marks.ts";
 import { mayBeUnfinished } from "../domain_xml/copies/snapshots.ts";
-import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
+import type { HostMonitor } from "../host/monitor.ts";
 import { errorDetail, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
-import type { KeyedMutex } from "../std/mutex.ts";
 import type { VmWork } from "./changes/work.ts";
 import type { Thaws } from "./guest/thaws.ts";
 import type { VmHooks } from "./interfaces/hooks.ts";
-import type { BackupRuns } from "./local/backup_runs.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
 import type { Streams } from "./streams/streams.ts";
 import { hasStreamMark } from "../domain_xml/copies/streams.ts";
 import type { OwedGuests } from "./owed/owed_guests.ts";
+import type { VmQueue } from "./queue/queue.ts";
+import { asSchedule } from "./queue/requester.ts";
+import { busyCause } from "./queue/errors.ts";
 
 interface DiskRecoveryOptions {
   readonly monitor: Pick<HostMonitor, "domain" | "domains">;
   readonly vms: Pick<LocalVms, "refresh">;
   readonly work: VmWork;
-  readonly locks: KeyedMutex;
-  readonly runs: BackupRuns;
+  readonly queue: Pick<VmQueue, "has" | "list">;
   readonly snapshots: () => Promise<Snapshots>;
   readonly hooks: VmHooks;
   readonly streams: Pick<Streams, "resume" | "review">;
@@ -44,7 +44,6 @@ export class DiskRecovery {
   readonly #o: DiskRecoveryOptions;
   /** Definitions without such work. A summary stays the same object until its definition changes. */
   readonly #clean = new WeakSet<DomainSummary>();
-  readonly #busy = new Set<string>();
   /** When the work on a VM has failed last, on the monotonic clock. */
   readonly #failed = new Map<string, number>();
 
@@ -59,11 +58,10 @@ export class DiskRecovery {
 
   /** Begins the work that is left on each VM, in the background. */
   resumeAll(): void {
-    const { monitor, locks, runs, work, hooks, streams, thaws, health } = this.#o;
+    const { monitor, work, hooks, streams, thaws, health } = this.#o;
     streams.review();
     const open = new Set<string>();
-    for (const domain of monitor.domains()) {
-      const { uuid, xml, summary } = domain;
+    for (const { uuid, xml, summary } of monitor.domains()) {
       if (xml === undefined || this.#clean.has(summary)) continue;
       const hasStreams = hasStreamMark(xml);
       if (hasStreams) streams.resume(uuid);
@@ -76,31 +74,50 @@ export class DiskRecovery {
       }
       open.add(uuid);
       const isDue = performance.now() - (this.#failed.get(uuid) ?? -Infinity) >= RETRY_MS;
-      const isFree = !this.#busy.has(uuid) && !locks.isLocked(uuid) && !runs.has(uuid) && !work.isClosing;
       // A frozen guest waits for no other work.
       const thawing = readMark(xml, "frozen") === undefined ? undefined : thaws.follow(uuid);
-      if (isDue && isFree) inBackground(work.awaited(this.#finish(domain, thawing)));
+      if (isDue && !work.isClosing && !this.#isUnderWay(uuid)) {
+        inBackground(asSchedule(() => this.#recover(uuid, thawing)));
+      }
     }
     for (const vm of this.#failed.keys()) {
       if (!open.has(vm) && this.#failed.delete(vm)) health?.clear(`disks ${vm}`);
     }
   }
 
+  #isUnderWay(uuid: string): boolean {
+    const { queue } = this.#o;
+    return queue.has(uuid, "recovery", "merge") ||
+      queue.list(uuid).waiting.some(({ kind }) => kind === "recovery");
+  }
+
   /** The work needs a guest that a crash has left paused to run again. `thawing` sees to that for 0.6.0. */
-  async #finish({ uuid, xml }: LocalDomain, thawing: Promise<void> | undefined): Promise<void> {
-    const { vms, hooks, health, log } = this.#o;
-    this.#busy.add(uuid);
+  async #finish(uuid: string, thawing: Promise<void> | undefined): Promise<void> {
+    const { monitor, vms, hooks, owed } = this.#o;
+    await owed.attempted(uuid, "resume");
+    await thawing;
+    // The work for which it has waited has usually left nothing.
+    const xml = monitor.domain(uuid)?.xml;
+    for (const cleanup of hooks.diskCleanups) {
+      if (cleanup.isNeeded(xml)) await cleanup.run(uuid);
+    }
+    if (mayBeUnfinished(xml)) await (await this.#o.snapshots()).tidy(uuid);
+    await vms.refresh(uuid);
+  }
+
+  /** It waits in the queue, since a VM with frequent backups may never be found idle. */
+  async #recover(uuid: string, thawing: Promise<void> | undefined): Promise<void> {
+    const { work, health, log } = this.#o;
     try {
-      await this.#o.owed.attempted(uuid, "resume");
-      await thawing;
-      for (const cleanup of hooks.diskCleanups) {
-        if (cleanup.isNeeded(xml)) await cleanup.run(uuid);
-      }
-      if (mayBeUnfinished(xml)) await (await this.#o.snapshots()).tidy(uuid);
-      await vms.refresh(uuid);
+      await work.queued(
+        uuid,
+        "recover the disks of",
+        { kind: "recovery" },
+        () => this.#finish(uuid, thawing),
+      );
     } catch (error) {
       if (isDefect(error)) throw error;
-      if (error instanceof VirtxError && PASSING.includes(error.code)) return;
+      if (busyCause(error) || error instanceof VirtxError && PASSING.includes(error.code)) return;
       this.#failed.set(uuid, performance.now());
       if (
         health?.report(`disks ${uuid}`, {
@@ -111,8 +128,6 @@ export class DiskRecovery {
       ) {
         logFailure(log, "warn", "cannot finish the work on the disks of a VM yet", error, { vm: uuid });
       }
-    } finally {
-      this.#busy.delete(uuid);
     }
   }
 }

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Registry } from "../registry/registry.ts";
-import type { KeyedMutex } from "../std/mutex.ts";
 import { once } from "../std/once.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import type { Changes } from "./changes/changes.ts";
 import type { OriginalOptions } from "./changes/clones.ts";
 import type { DiskUseCases } from "./interfaces/disk_use_cases.ts";
-import type { BackupRuns } from "./local/backup_runs.ts";
 import type { DefinitionIndex } from "./ownership/definition_index.ts";
 import type { SnapshotsOptions } from "./snapshots/snapshots.ts";
 
@@ -15,8 +13,6 @@ type DiskServicesOptions = SnapshotsOptions & OriginalOptions & {
   readonly registry: Registry;
   readonly changes: Changes;
   readonly index: Pick<DefinitionIndex, "search">;
-  readonly runs: BackupRuns;
-  readonly locks: KeyedMutex;
 };
 
 /** Loads the code for snapshots, live clones, templates and disk usage when it is first needed. */

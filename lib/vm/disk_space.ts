@@ -56,26 +56,20 @@ export class DiskSpace implements DiskSpaceUseCases {
     control?: OperationControl,
     { isDryRun }: Mode = {},
   ): Promise<{ readonly freed: number }> {
-    const { vms, work, turns, storage, cloneBases, requireNoBackup, log } = this.o;
+    const { vms, work, storage, cloneBases, log } = this.o;
     const what = vms.what(uuid, "sparsify");
-    return await work.onStorage(uuid, "sparsify", async () => {
-      requireNoBackup(uuid, what);
+    return await work.onStorage(uuid, "sparsify", async ({ signal }) => {
       await using vm = await LayeredVm.open(this.o, uuid, "sparsify", OFF, { isDryRun });
       // The new time of a backing file would look like damage to its clones.
       await cloneBases.requireNone(vm.domain, "sparsify");
       if (isDryRun) return { freed: 0 };
       return await onStorage(msg`Cannot ${what}`, async () => {
         const files = thinFiles(vm.domain.xml, control);
-        const freed = await sparsifyAll(
-          storage,
-          files,
-          control,
-          () => work.isClosing || turns.isAwaited(uuid),
-        );
+        const freed = await sparsifyAll(storage, files, control, AbortSignal.any([signal, work.closing]));
         log.info("disks sparsified", { vm: uuid, mib: freed });
         return { freed };
       });
-    }, { signal: control?.signal, isDryRun });
+    }, { kind: isDryRun ? "snapshot" : "sparsify", signal: control?.signal, isDryRun });
   }
 
   async #physicalMiB(files: readonly string[]): Promise<number> {

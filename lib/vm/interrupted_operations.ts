@@ -6,12 +6,12 @@ import { operationsOf } from "../domain_xml/parse.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { inBackground } from "../std/background.ts";
-import type { KeyedMutex } from "../std/mutex.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import { Seed } from "./guest/seed.ts";
 import type { RegistrySync } from "./ownership/registry_sync.ts";
 import type { VmWork } from "./changes/work.ts";
 import { OperationLog } from "./operations/operation_log.ts";
+import type { VmQueue } from "./queue/queue.ts";
 
 /** Dependencies of {@link InterruptedOperations}. */
 export interface InterruptedOperationsOptions {
@@ -23,7 +23,7 @@ export interface InterruptedOperationsOptions {
   readonly operationLog: OperationLog;
   readonly registrySync: RegistrySync;
   /** One lock per VM. */
-  readonly locks: KeyedMutex;
+  readonly queue: Pick<VmQueue, "locked">;
   readonly log: Logger;
 }
 
@@ -65,12 +65,12 @@ export class InterruptedOperations implements Disposable {
   }
 
   async #close({ uuid, xml }: LocalDomain): Promise<void> {
-    const { locks, operationLog, registrySync, log } = this.#o;
+    const { queue, operationLog, registrySync, log } = this.#o;
     if (xml === undefined) return void this.#untold.add(uuid);
     this.#untold.delete(uuid);
     const isInterrupted = OperationLog.mayBeInterrupted(xml);
     if (!isInterrupted && !Seed.isAttached(uuid, xml)) return;
-    await locks.run(uuid, async () => {
+    await queue.locked(uuid, async () => {
       try {
         await this.#seed.detach(uuid, xml);
         if (isInterrupted) await operationLog.closeInterrupted(uuid, operationsOf(xml));

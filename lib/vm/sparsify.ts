@@ -19,7 +19,7 @@ export async function sparsifyAll(
   storage: DiskStorage,
   paths: readonly string[],
   control: OperationControl | undefined,
-  mustGiveWay: () => boolean,
+  interrupted: AbortSignal,
 ): Promise<number> {
   const images = await Promise.all(
     paths.map(async (path) => ({ path, usedMiB: await physicalMiB(storage, path) })),
@@ -30,7 +30,9 @@ export async function sparsifyAll(
   const advance = (mib: number): void => {
     doneMiB += mib;
     unlessCancelled(control, msg`not all is done`);
-    if (mustGiveWay()) throw new VirtxError("cancelled", msg`another operation has priority; try again`);
+    if (interrupted.aborted) {
+      throw new VirtxError("cancelled", msg`another operation has priority; try again`);
+    }
   };
   let freedMiB = 0;
   for (const { path, usedMiB } of images) {

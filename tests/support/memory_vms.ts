@@ -36,6 +36,7 @@ import { unwiped } from "../../lib/vm/changes/disks.ts";
 import { requireValidChange } from "../../lib/vm/changes/valid_change.ts";
 import { systemTimers } from "../../lib/std/timers.ts";
 import { NOTHING_OWED } from "./nothing_owed.ts";
+import { VmQueue } from "../../lib/vm/queue/queue.ts";
 
 const NO_STATS = {
   cpu_utilization: 0,
@@ -102,6 +103,7 @@ export class MemoryVms implements VmUseCases {
     closing: new AbortController().signal,
     clock: Date.now,
     timers: systemTimers,
+    queue: new VmQueue({ timers: systemTimers }),
     owed: NOTHING_OWED,
     what: (uuid, verb) => `${verb} VM "${this.#inventory.vm(uuid)?.name ?? uuid}"`,
     guestOf: (uuid) => {

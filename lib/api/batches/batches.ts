@@ -21,7 +21,7 @@ import { type BatchPlan, Ledger, type LedgerEntry } from "./ledger.ts";
 import { currentPrincipal, lostAccess, type Requester, requesterOf, withoutLogin } from "./requester.ts";
 import { BatchRequests, type SendRequest } from "./requests.ts";
 import { WAIT_IF_BUSY } from "../../http/headers.ts";
-import { currentRequest } from "../../vm/local/patience.ts";
+import { currentRequester } from "../../vm/queue/requester.ts";
 
 /** After a longer outage, nobody expects a batch to continue. */
 const RESUME_MS = 300_000;
@@ -67,7 +67,7 @@ export class Batches {
 
   /** Fixes the order, which later changes of the VMs then leave alone. */
   async plan(batch: Batch, sender: Pick<Requester, "principal" | "client">): Promise<BatchPlan> {
-    const requester = { ...requesterOf(sender, this.#o.access), waitsIfBusy: currentRequest()?.waitsIfBusy };
+    const requester = { ...requesterOf(sender, this.#o.access), waitsIfBusy: currentRequester().waitsIfBusy };
     const source = batch.ordered ? this.ruleSources.get(batch.route) : undefined;
     const knownRule = await source?.(this.#requests(requester, this.#o.stopping));
     const turns = batch.items.map((item, index) => {

@@ -13,7 +13,7 @@ import type { Exchange } from "./exchange.ts";
 import type { Input, JsonBody, Operation, OperationHandler } from "./operation.ts";
 import { readQuery } from "./query.ts";
 import { readPreference } from "../../http/preferences.ts";
-import { onBehalfOf } from "../../vm/local/patience.ts";
+import { onBehalfOf } from "../../vm/queue/requester.ts";
 
 /**
  * Reads and checks a request, and calls the handler. A GET without a body stays synchronous.

@@ -16,7 +16,8 @@ import { setEffects } from "../../http/effects.ts";
 import { respondJson } from "../../http/respond.ts";
 import { addWarning } from "../../http/warning.ts";
 import { toOperationJson } from "../schema/operation_json.ts";
-import { onBehalfOf, retryWhenFree } from "../../vm/local/patience.ts";
+import { onBehalfOf } from "../../vm/queue/requester.ts";
+import { retryWhenFree } from "../../vm/queue/waiting.ts";
 
 /** The part of a TrackedInput that Tracking needs. */
 export interface TrackedRequest {

@@ -9,7 +9,6 @@
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import { newIdOfHost } from "../../model/cluster/host_id.ts";
-import { Runstate } from "../../model/enums.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { inBackground } from "../../std/background.ts";
 import { once } from "../../std/once.ts";
@@ -56,10 +55,7 @@ async function openRunner({ core, context: { clock, log, health } }: FeatureHost
   return new JobRunner({
     snapshots: await vms.disks.snapshots(),
     definitionOf: (vm) => hypervisor.definition(vm),
-    whyBusy(vm) {
-      if (vms.primitives.runs.has(vm)) return "it is being backed up";
-      return inventory.vm(vm)?.runstate === Runstate.migrating ? "it is migrating" : undefined;
-    },
+    queue: vms.primitives.queue,
     track: (op, vm, work) => operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done,
     runsJobs: (host) =>
       host === hostUuid || (cluster.member(host)?.peer.capabilities.has(CAPABILITY) ?? true),

@@ -3,18 +3,18 @@ import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
-import type { KeyedMutex } from "../../std/mutex.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { Changes } from "./changes.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** Dependencies of {@link Settlement}. */
 export interface SettlementOptions {
   readonly changes: Changes;
   readonly vms: LocalVms;
   /** One lock per VM. */
-  readonly locks: KeyedMutex;
+  readonly queue: Pick<VmQueue, "locked">;
   readonly storage: Pick<Storage, "refusal">;
   /** Finishes what a change of its snapshots has left. */
   readonly snapshots: (uuid: string) => Promise<void>;
@@ -59,9 +59,9 @@ export class Settlement implements Disposable {
 
   /** Settles the changes of all VMs. Those that cannot be settled yet are tried again later. */
   async settleAll(): Promise<void> {
-    const { changes, vms, locks } = this.#o;
+    const { changes, vms, queue } = this.#o;
     await changes.settleAll((vm, task) =>
-      locks.run(vm, async () => {
+      queue.locked(vm, async () => {
         await task();
         await vms.refresh(vm);
       })

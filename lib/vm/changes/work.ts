@@ -2,6 +2,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import type { Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type MessageLike, msg, safe } from "../../model/message.ts";
 import type { Vmdef } from "../../model/vm.ts";
@@ -10,8 +11,9 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { reportingEdits } from "./definition_edits.ts";
 import type { Settlement } from "./settlement.ts";
 import type { LocalVms } from "../local/local_vms.ts";
-import type { TurnOptions, VmTurns } from "../local/turns.ts";
-import { retryWhenFree } from "../local/patience.ts";
+import type { RunningWork, VmQueue } from "../queue/queue.ts";
+import type { WorkKind } from "../queue/rules.ts";
+import { requestFor, retryWhenFree, withConfirmedRight, type WorkOptions } from "../queue/waiting.ts";
 
 /** Dependencies of {@link VmWork}. */
 export interface VmWorkOptions {
@@ -21,14 +23,19 @@ export interface VmWorkOptions {
   readonly storage: Pick<Storage, "refusal">;
   readonly vms: LocalVms;
   readonly settlement: Settlement;
-  readonly turns: VmTurns;
+  readonly queue: VmQueue;
   /** With the sizes of its disks. Undefined if this host does not have the VM. */
   readonly definitionOf: (vm: string) => Promise<Vmdef | undefined>;
 }
 
+/** A step under the VM's lock. By default its kind is `change`. */
+type StepOptions = Pick<WorkOptions, "signal" | "onGuest" | "within" | "origin"> & Mode & {
+  readonly kind?: WorkKind | undefined;
+};
+
 /**
  * The entry point of every operation on a VM. It refuses the operation at once if libvirt, the storage or
- * virtxd cannot serve it, waits for its turn, and first settles any half-done change of the VM.
+ * virtxd cannot serve it, waits in the VM's queue, and first settles any half-done change of the VM.
  */
 export class VmWork implements AsyncDisposable {
   readonly #o: VmWorkOptions;
@@ -50,7 +57,9 @@ export class VmWork implements AsyncDisposable {
 
   /** Refuses new operations, and waits for those that are running. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#closing.abort(new VirtxError("shutting_down", msg`virtxd is stopping`));
+    const reason = new VirtxError("shutting_down", msg`virtxd is stopping`, { retryAfterS: 10 });
+    this.#closing.abort(reason);
+    this.#o.queue.close(reason);
     await this.#underWay.settled();
   }
 
@@ -62,14 +71,13 @@ export class VmWork implements AsyncDisposable {
   async onStorage<T>(
     uuid: string,
     verb: string,
-    task: () => Promise<T>,
-    options: Pick<TurnOptions, "signal" | "isDryRun" | "isDeferrable"> = {},
+    task: (running: RunningWork) => Promise<T>,
+    options: StepOptions = {},
   ): Promise<T> {
-    const run = options.isDryRun ? task : this.editing(uuid, task);
-    return await this.exclusively(uuid, verb, async () => {
+    return await this.exclusively(uuid, verb, async (running) => {
       await this.requireStorage(this.#o.vms.what(uuid, verb));
       await this.#o.settlement.settle(uuid, verb);
-      return await run();
+      return await (options.isDryRun ? task(running) : this.editing(uuid, () => task(running))());
     }, options);
   }
 
@@ -77,19 +85,19 @@ export class VmWork implements AsyncDisposable {
   async exclusively<T>(
     uuid: string,
     verb: string,
-    task: () => Promise<T>,
-    options: Omit<TurnOptions, "what"> = {},
+    task: (running: RunningWork) => Promise<T>,
+    options: StepOptions = {},
   ): Promise<T> {
-    return await retryWhenFree(() => this.#inTurn(uuid, verb, task, options));
+    return await retryWhenFree(() => this.#underLock(uuid, verb, task, options));
   }
 
-  async #inTurn<T>(
+  async #underLock<T>(
     uuid: string,
     verb: string,
-    task: () => Promise<T>,
-    options: Omit<TurnOptions, "what">,
+    task: (running: RunningWork) => Promise<T>,
+    { kind = "change", isDryRun = false, signal, onGuest, within, origin }: StepOptions,
   ): Promise<T> {
-    const { hypervisor, vms, turns, settlement } = this.#o;
+    const { hypervisor, vms, queue, settlement } = this.#o;
     const what = vms.what(uuid, verb);
     this.requireService(what);
     try {
@@ -98,10 +106,34 @@ export class VmWork implements AsyncDisposable {
       throw VirtxError.wrap(error, msg`Cannot ${what}`);
     }
     try {
-      return await this.awaited(turns.run(uuid, task, { ...options, what }));
+      const request = requestFor({ kind, what, isCheck: isDryRun, signal, onGuest, within, origin });
+      const step = (running: RunningWork): Promise<T> => withConfirmedRight(() => task(running), isDryRun);
+      return await this.awaited(queue.run(uuid, request, step));
     } finally {
       settlement.retryIfOpen();
     }
+  }
+
+  /** Runs work that takes the VM's lock only for its steps, when the queue lets it. @throws VmBusy */
+  async queued<T>(
+    uuid: string,
+    verb: MessageLike,
+    options: Omit<WorkOptions, "what">,
+    task: (running: RunningWork) => Promise<T>,
+  ): Promise<T> {
+    const { vms, queue } = this.#o;
+    return await this.awaited(queue.run(uuid, requestFor({ ...options, what: vms.what(uuid, verb) }), task));
+  }
+
+  /** See VmQueue.hold. */
+  hold(uuid: string, verb: string, options: Omit<WorkOptions, "what">): RunningWork & Disposable {
+    const { vms, queue } = this.#o;
+    return queue.hold(uuid, requestFor({ ...options, what: vms.what(uuid, verb) }));
+  }
+
+  /** See VmQueue.require. @throws VmBusy */
+  requireFree(uuid: string, kind: WorkKind, what: MessageLike): void {
+    this.#o.queue.require(uuid, requestFor({ kind }), msg`Cannot ${what}`);
   }
 
   /** For a task of {@link exclusively} that changes the definition; see reportingEdits. */

@@ -26,7 +26,6 @@ import { onStorage } from "../../posix/storage_error.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import type { BackupRuns } from "../local/backup_runs.ts";
 import type { Settlement } from "../changes/settlement.ts";
 import type { DesiredStates } from "./desired_states.ts";
 import { ACTIVE, offOrAhead } from "../local/local_vms.ts";
@@ -64,7 +63,6 @@ export interface GuestsOptions extends StartPlanOptions {
     >
     | undefined;
   readonly inventory: Inventory;
-  readonly runs: Pick<BackupRuns, "giveWay">;
   readonly clocks: Pick<GuestClocks, "confirm">;
   readonly clock: Clock;
   readonly log: Logger;
@@ -89,9 +87,6 @@ export class Guests {
 
   async boot(uuid: string, options: VmBootOptions, how: Start): Promise<void> {
     await this.#requireStorageToBoot(uuid, options);
-    if (!how.isDryRun && OFF.includes(this.#o.vms.find(uuid, "start").runstate)) {
-      await this.#o.runs.giveWay(uuid, { to: "a start", waits: false });
-    }
     const start = (domain: DefinedDomain) =>
       this.#start({ ...domain, xml: how.xml ?? domain.xml }, options, how);
     await this.#operate("VmBoot", uuid, "start", offOrAhead(how), start, how);
@@ -287,6 +282,8 @@ export class Guests {
     { isDryRun }: Mode = {},
   ): Promise<void> {
     const { vms, work, settlement, operationLog, registrySync } = this.#o;
+    // A start that is going to be refused must not cost a backup.
+    const isStart = op === "VmBoot" && !isDryRun && OFF.includes(vms.find(uuid, verb).runstate);
     await work.exclusively(uuid, verb, async () => {
       if (isDryRun) return await task(await vms.require(uuid, verb, allowed));
       // A guest that was paused for the move of a disk must not write before the registry has the new file.
@@ -298,7 +295,7 @@ export class Guests {
       } finally {
         await registrySync.publish(uuid);
       }
-    }, { onGuest: !isDryRun, isDryRun });
+    }, { kind: isStart ? "start" : "change", onGuest: !isDryRun, isDryRun });
   }
 
   /** A guest whose disks are on storage that hangs would hang too, and block libvirt. */

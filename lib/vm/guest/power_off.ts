@@ -11,6 +11,7 @@ import { errorMessage, isNotFound, VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { settlesWithin } from "../../std/timeout.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** Dependencies of {@link PowerOffs}. */
 export interface PowerOffsOptions {
@@ -19,8 +20,7 @@ export interface PowerOffsOptions {
   readonly nameOf: (vm: string) => string;
   /** Whether the guest is migrating, and may continue on another host. */
   readonly isLeaving: (vm: string) => boolean;
-  /** Makes other operations on the guest fail if the power-off succeeds. */
-  readonly cutOff: (vm: string, powerOff: Promise<void>) => void;
+  readonly queue: Pick<VmQueue, "hold" | "cutOff">;
   /**
    * Records the outcome of a power-off that began at `ts`, once no other operation works on the VM. Without a
    * failure it succeeded.
@@ -61,11 +61,6 @@ export class PowerOffs {
     this.#o = options;
   }
 
-  /** Whether the guest is being powered off. */
-  isUnderWay(vm: string): boolean {
-    return this.#underWay.has(vm);
-  }
-
   /**
    * Ends the guest. If `graceful`, only SIGTERM is sent, and it fails if QEMU does not obey. A second request
    * waits for the first.
@@ -73,6 +68,7 @@ export class PowerOffs {
   async run(vm: string, request: PowerOffRequest): Promise<void> {
     const known = this.#underWay.get(vm);
     if (known && (known.graceful === request.graceful || request.graceful)) return await known.done;
+    using _running = this.#o.queue.hold(vm, { kind: "kill", origin: "system" });
     const entry = { graceful: request.graceful, done: this.#run(vm, request) };
     this.#underWay.set(vm, entry);
     try {
@@ -83,13 +79,13 @@ export class PowerOffs {
   }
 
   async #run(vm: string, { graceful, name, runstate, check }: PowerOffRequest): Promise<void> {
-    const { hypervisor, isLeaving, cutOff, clock } = this.#o;
+    const { hypervisor, isLeaving, queue, clock } = this.#o;
     const ts = clock();
     check(await this.#stateNow(vm) ?? runstate);
     if (isLeaving(vm)) check(Runstate.migrating);
     if (graceful) this.#requireObedience(vm);
     const ending = awaitedLater(hypervisor.destroy(vm, { graceful, name }));
-    cutOff(vm, ending);
+    queue.cutOff(vm, ending);
     let failure: unknown;
     try {
       await ending;

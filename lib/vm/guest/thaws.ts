@@ -10,12 +10,12 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { errorDetail, isNotFound, VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { inBackground } from "../../std/background.ts";
-import type { KeyedMutex } from "../../std/mutex.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { VmWork } from "../changes/work.ts";
 import { POLL_PAUSE_MS, pollLimitS } from "./agent_polling.ts";
 import { endPause, type PauseOptions } from "../owed/pauses.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** The text of the mark `frozen` while the guest's file systems may be frozen. */
 export const MAY_BE_FROZEN = "yes";
@@ -33,7 +33,7 @@ export interface ThawsOptions extends PauseOptions {
       readonly agents: Pick<GuestAgents, "poll" | "thaw">;
     };
   readonly work: Pick<VmWork, "exclusively">;
-  readonly locks: Pick<KeyedMutex, "isLocked">;
+  readonly queue: Pick<VmQueue, "isLocked">;
   readonly timers: Timers;
   readonly health?: Health | undefined;
   readonly log: Logger;
@@ -148,8 +148,8 @@ export class Thaws implements AsyncDisposable {
 
   /** Returns whether the task ran. It must not wait, since the lock's holder may be in {@link takeOver}. */
   async #ifUnlocked(uuid: string, task: () => Promise<void>): Promise<boolean> {
-    const { locks, work } = this.#o;
-    if (locks.isLocked(uuid)) return false;
+    const { queue, work } = this.#o;
+    if (queue.isLocked(uuid)) return false;
     await work.exclusively(uuid, "thaw", task);
     return true;
   }

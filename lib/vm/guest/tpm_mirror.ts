@@ -10,15 +10,15 @@ import { errorDetail } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { LocalFiles } from "../../posix/local_files.ts";
 import type { VmRecords } from "../../registry/ownership.ts";
-import type { KeyedMutex } from "../../std/mutex.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** Dependencies of {@link TpmMirror}. */
 export interface TpmMirrorOptions {
   readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains" | "revision">;
   readonly storage: Pick<Storage, "tpm" | "refusal">;
   readonly vmRecords: Pick<VmRecords, "read">;
-  readonly locks: Pick<KeyedMutex, "isLocked">;
+  readonly queue: Pick<VmQueue, "isLocked">;
   readonly health?: Health | undefined;
 }
 
@@ -33,7 +33,7 @@ export class TpmMirror {
   constructor(private readonly o: TpmMirrorOptions) {}
 
   async look(): Promise<void> {
-    const { monitor, storage, vmRecords, locks, health } = this.o;
+    const { monitor, storage, vmRecords, queue, health } = this.o;
     const causes: FaultCause[] = [];
     for (const { uuid, summary, arriving, runstate } of this.#domainsWithTpm()) {
       const known = this.#known.get(summary);
@@ -41,7 +41,7 @@ export class TpmMirror {
       // An operation on a VM that is off may be about to replace or delete its state.
       const isOwn = async (): Promise<boolean> =>
         (await vmRecords.read(uuid))?.value?.host === monitor.uuid &&
-        !(OFF.includes(runstate) && locks.isLocked(uuid));
+        !(OFF.includes(runstate) && queue.isLocked(uuid));
       try {
         const [stamp = ""] = await this.#files.stamps([storage.tpm.path(known.tpm)]);
         if (stamp === known.stamp || await storage.refusal({ atGlance: true })) continue;

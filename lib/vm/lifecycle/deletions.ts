@@ -3,7 +3,7 @@ import { logFailure } from "../../diagnostics/defect.ts";
 import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type MessageLike, msg } from "../../model/message.ts";
+import { msg } from "../../model/message.ts";
 import type { VmDeleteOptions } from "../../model/vm.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -28,8 +28,6 @@ export interface DeletionsOptions extends DeletePlanOptions {
   readonly associations: Pick<VmAssociations, "deleting" | "checkDelete" | "effectsOf">;
   readonly snapshots: () => Promise<Pick<SnapshotUseCases, "releaseDisks">>;
   readonly wipes: Pick<LunWipes, "wipe" | "check">;
-  /** @throws VirtxError vm_busy: the VM is being backed up */
-  readonly requireNoBackup: (uuid: string, what: MessageLike) => void;
   readonly clock: Clock;
 }
 
@@ -85,9 +83,9 @@ export class Deletions {
   }
 
   async #locked<T>(uuid: string, mode: Mode, task: () => Promise<T>): Promise<T> {
-    const { vms, work, requireNoBackup } = this.#o;
-    requireNoBackup(uuid, vms.what(uuid, "delete"));
-    return await work.onStorage(uuid, "delete", task, mode);
+    const { vms, work } = this.#o;
+    work.requireFree(uuid, "disk-change", vms.what(uuid, "delete"));
+    return await work.onStorage(uuid, "delete", task, { ...mode, kind: "disk-change" });
   }
 
   /** The wipe takes the LUNs before the VM loses them, so that no other VM gets them with its data. */

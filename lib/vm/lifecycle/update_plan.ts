@@ -14,7 +14,7 @@ import { withImpliedGenid } from "../../model/definition/generation_id.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { jobWarning } from "../../host/exposed_vms.ts";
-import { type Message, messageAt, type MessageLike, msg, safe } from "../../model/message.ts";
+import { type Message, messageAt, msg, safe } from "../../model/message.ts";
 import type { EditStep } from "../../model/live_edit.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
@@ -60,6 +60,7 @@ import {
 import { withDiskHistory } from "../../domain_xml/disk_history.ts";
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { withIsolation, withoutIsolation } from "../../domain_xml/isolation.ts";
+import type { VmWork } from "../changes/work.ts";
 
 /** Dependencies of {@link planUpdate}. */
 export interface UpdatePlanOptions
@@ -85,8 +86,7 @@ export interface UpdatePlanOptions
   readonly claims: DiskClaims;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
-  /** @throws VirtxError vm_busy: the VM is being backed up */
-  readonly requireNoBackup: (uuid: string, what: MessageLike) => void;
+  readonly work: Pick<VmWork, "requireFree" | "requireOpen">;
   readonly clock: () => number;
 }
 
@@ -331,7 +331,9 @@ async function chooseEdit(
   requireProtectedDisksKept(old, def);
   requireNone(sourceObstacles(def, domain), what);
   const paths = (def: Vmdef): string => allDisks(def).map(({ path }) => path).join();
-  if (paths(def) !== paths(old) || changesFirmware(def, old)) o.requireNoBackup(domain.uuid, what);
+  if (paths(def) !== paths(old) || changesFirmware(def, old)) {
+    o.work.requireFree(domain.uuid, "disk-change", what);
+  }
   if (hasGuest && allDisks(def).some(({ backup, source }) => backup && source)) {
     const why = msg`a backup is only restored while it is off; stop it first, or use --restart`;
     throw new VirtxError("wrong_state", msg`Cannot ${what}: ${why}`);
@@ -346,7 +348,7 @@ async function chooseEdit(
   // QEMU does not resize a disk that it is copying.
   const unlessBusy = (edit: VmEdit): VmEdit => {
     const grows = allDisks(edit.def).some(({ size }, at) => size !== allDisks(def)[at]?.size);
-    if (grows) o.requireNoBackup(domain.uuid, what);
+    if (grows) o.work.requireFree(domain.uuid, "disk-change", what);
     return edit;
   };
   if (apply === undefined || !hasGuest) return unlessBusy(await OfflineEdit.begin(o, domain, def, isDryRun));

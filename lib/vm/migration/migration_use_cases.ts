@@ -25,13 +25,11 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { Attachments } from "../attach/attachments.ts";
 import type { Variables } from "../changes/variables.ts";
 import type { IscsiLogins } from "../attach/iscsi_logins.ts";
-import type { PowerOffs } from "../guest/power_off.ts";
 import { carryStart } from "../guest/uptime.ts";
 import { ACTIVE, type LocalVms } from "../local/local_vms.ts";
 import { type OperationControl, unlessCancelled } from "../operations/operation_handle.ts";
 import { readable } from "../local/readable.ts";
 import type { BegunMigration } from "../interfaces/use_cases.ts";
-import type { BackupRuns } from "../local/backup_runs.ts";
 import type { VmWork } from "../changes/work.ts";
 import type { CloneBases } from "../ownership/clone_bases.ts";
 import { beginCopies, localDisksIn } from "./disk_copies.ts";
@@ -40,6 +38,8 @@ import type { MigrationPlanner } from "./migration_planner.ts";
 import { lastMigration, remainder } from "./migration_progress.ts";
 import { formerPathsIn } from "../../domain_xml/former_paths.ts";
 import type { Streams } from "../streams/streams.ts";
+import type { VmQueue } from "../queue/queue.ts";
+import { COPIES } from "../queue/rules.ts";
 
 /** Dependencies of {@link MigrationUseCases}. */
 export interface MigrationUseCasesOptions {
@@ -55,8 +55,7 @@ export interface MigrationUseCasesOptions {
   readonly attachments: Pick<Attachments, "leave">;
   readonly cloneBases: Pick<CloneBases, "requireNone">;
   readonly iscsiLogins: Pick<IscsiLogins, "forHost">;
-  readonly powerOffs: PowerOffs;
-  readonly runs: BackupRuns;
+  readonly queue: Pick<VmQueue, "has">;
   readonly associations: Pick<VmAssociations, "effectsOf">;
   readonly streams: Pick<Streams, "interrupt">;
   readonly clock: Clock;
@@ -87,10 +86,10 @@ export class MigrationUseCases {
     options: VmMigrateOptions,
     control?: OperationControl,
   ): Promise<BegunMigration> {
-    const { monitor, vms, work, planner, migrations, variables, attachments, powerOffs, clock } = this.#o;
-    await this.#outlastBackup(uuid, options);
+    const { monitor, vms, work, planner, migrations, variables, attachments, queue, clock } = this.#o;
+    work.requireFree(uuid, "migrate", vms.what(uuid, "migrate"));
+    const kind = await this.#mayInterrupt(uuid, options) ? "migrate" : "disk-change";
     return await work.onStorage(uuid, "migrate", async () => {
-      this.#o.runs.requireNoneButStreams(uuid, vms.what(uuid, "migrate"));
       const domain = await vms.require(uuid, "migrate", migratable(options));
       const { def } = readable(domain, "migrate");
       const { name } = def;
@@ -119,7 +118,7 @@ export class MigrationUseCases {
       // The VM may have changed while other hosts were asked.
       const now = await vms.require(uuid, "migrate", migratable(options));
       await vms.endCrashed(now);
-      if (powerOffs.isUnderWay(uuid)) {
+      if (queue.has(uuid, "kill")) {
         throw new VirtxError("conflict", msg`Cannot ${verb}: it is being powered off`);
       }
       if (options.migration_type === MigrationType.cold) await variables.share(uuid);
@@ -157,16 +156,15 @@ export class MigrationUseCases {
       });
       ended.catch(() => {}); // its outcome is recorded, even if nobody awaits it
       return { ended };
-    }, { signal: control?.signal });
+    }, { kind, signal: control?.signal });
   }
 
   /**
    * A backup is not given up for a migration that no host would take. A libvirt that is busy may not tell.
    */
-  async #outlastBackup(uuid: string, options: VmMigrateOptions): Promise<void> {
-    if (!this.#o.runs.has(uuid)) return;
-    const isPossible = await this.targets(uuid, options).then((all) => all.some(({ fits }) => fits), isAway);
-    if (isPossible) await this.#o.runs.giveWay(uuid, { to: "a migration", waits: true });
+  async #mayInterrupt(uuid: string, options: VmMigrateOptions): Promise<boolean> {
+    if (!this.#o.queue.has(uuid, ...COPIES)) return true;
+    return await this.targets(uuid, options).then((all) => all.some(({ fits }) => fits), isAway);
   }
 
   /** Follows a migration to its end, and aborts it if its operation is cancelled. */
@@ -199,6 +197,7 @@ export class MigrationUseCases {
     { isDryRun }: Mode = {},
   ): Promise<readonly MigrationVerdict[]> {
     const { vms, work, planner } = this.#o;
+    if (isDryRun) work.requireFree(uuid, "migrate", vms.what(uuid, "migrate"));
     const domain = await vms.require(uuid, "migrate", migratable(options));
     const { def } = readable(domain, "migrate");
     await work.requireStorage(vms.what(uuid, "migrate"));

@@ -110,15 +110,19 @@ export class OperationHandle implements WorkflowControl {
     const cancel = (): void => cancelled.reject(this.signal.reason);
     this.signal.throwIfAborted();
     this.signal.addEventListener("abort", cancel);
-    this.#waitsFor = what;
-    this.#awaited = other;
+    this.showWait(what, other);
     try {
       return await Promise.race([ended, cancelled.promise]);
     } finally {
       this.signal.removeEventListener("abort", cancel);
-      this.#waitsFor = undefined;
-      this.#awaited = undefined;
+      this.showWait(undefined);
     }
+  }
+
+  /** Shows what it waits for in the place of its own progress. Undefined ends that. */
+  showWait(what: string | undefined, other?: OperationHandle): void {
+    this.#waitsFor = what;
+    this.#awaited = other;
   }
 
   begun(): void {

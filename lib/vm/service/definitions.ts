@@ -34,7 +34,7 @@ export function createDefinitionParts(
 ): DefinitionParts {
   const { hypervisor, monitor, equipment, hooks, platform, inventory, storage, registry, ends } = options;
   const { lastOwners, remoteVms, hostsWithout, wipesLuns, clock, log, fault } = options;
-  const { vms, runs, pending, variables, associations, owed } = local;
+  const { vms, pending, variables, associations, owed } = local;
   const { claims, index, diskUsers, owners, holders, nameClaims } = ownership;
   const { shared, changes, work, disks } = journaling;
   const { wipes, guestLeases, attachments } = devices;
@@ -123,7 +123,6 @@ export function createDefinitionParts(
     holders,
     wipes,
     wipesLuns,
-    requireNoBackup: runs.requireNoneButStreams,
     clock,
     hypervisor,
     hooks,

@@ -47,12 +47,12 @@ export function createGuestParts(
 ): GuestParts {
   const { hypervisor, monitor, equipment, hooks, inventory, storage, registry, vmRecords, ends } = options;
   const { others, hostSettings, timers = systemTimers, clock, log, health, fault } = options;
-  const { vms, locks, runs, desired, owed, operationLog } = local;
+  const { vms, queue, desired, owed, operationLog } = local;
   const { holders, lunGuests, knownDevices } = ownership;
   const { shared, settlement, work, disks } = journaling;
   const { iscsiLogins, guestLeases, attachments } = devices;
   const { startCheck } = definitions;
-  const { migrations, registrySync, powerOffs, planner, migrationUseCases } = migration;
+  const { migrations, registrySync, powerOffs, planner } = migration;
 
   const interrupted = new InterruptedOperations({
     hypervisor,
@@ -60,7 +60,7 @@ export function createGuestParts(
     monitor,
     inventory,
     work,
-    locks,
+    queue,
     log,
     operationLog,
     registrySync,
@@ -83,7 +83,6 @@ export function createGuestParts(
     hooks,
     ends,
     inventory,
-    runs,
     clock,
     log,
     clocks,
@@ -100,6 +99,7 @@ export function createGuestParts(
       monitor,
       inventory,
       vms,
+      queue,
       work,
       desired,
       owed,
@@ -158,9 +158,9 @@ export function createGuestParts(
     registration,
     departures: migrations,
     planner,
-    isInUse: (vm) => locks.isLocked(vm) || powerOffs.isUnderWay(vm) || migrationUseCases.isLeaving(vm),
+    isInUse: (vm) => queue.isLocked(vm) || queue.has(vm, "kill", "migration"),
   });
-  const tpmMirror = new TpmMirror({ monitor, storage, vmRecords, locks, health });
+  const tpmMirror = new TpmMirror({ monitor, storage, vmRecords, queue, health });
   return {
     interrupted,
     agents,

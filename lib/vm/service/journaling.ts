@@ -34,7 +34,7 @@ export function createJournalingParts(
 ): JournalingParts {
   const { hypervisor, monitor, hooks, platform, inventory, storage, registry, journal, secrets } = options;
   const { trashSecrets, lastOwners, clock, log, health, fault } = options;
-  const { vms, locks, turns, runs, hostName, desired, owed } = local;
+  const { vms, queue, hostName, desired, owed } = local;
   const { index, owners, holders, cloneBases, nameClaims } = ownership;
 
   const shared = new SharedDefinitions({ monitor, storage, hostName });
@@ -63,7 +63,7 @@ export function createJournalingParts(
     log,
     changes,
     vms,
-    locks,
+    queue,
     snapshots: (vm) => diskRecovery.settle(vm),
   });
   const work = new VmWork({
@@ -73,12 +73,12 @@ export function createJournalingParts(
     storage,
     vms,
     settlement,
-    turns,
+    queue,
     definitionOf: (vm) => measuredDefinition(vm, options),
   });
   const timers = systemTimers;
-  const thaws = new Thaws({ hypervisor, owed, work, locks, timers, health, log });
-  const stopSignals = (vm: string): readonly AbortSignal[] => [work.closing, ...runs.stopSignals(vm)];
+  const thaws = new Thaws({ hypervisor, owed, work, queue, timers, health, log });
+  const stopSignals = (vm: string): readonly AbortSignal[] => [work.closing, ...queue.copySignals(vm)];
   const freezes = new Freezes({ hypervisor, owed, thaws, stopSignals, timers, log, fault });
   const disks = new DiskServices({
     health,
@@ -86,7 +86,6 @@ export function createJournalingParts(
     platform,
     work,
     shared,
-    requireNoBackup: runs.requireNone,
     clock,
     hypervisor,
     monitor,
@@ -102,19 +101,16 @@ export function createJournalingParts(
     fault,
     changes,
     index,
-    runs,
-    locks,
-    turns,
+    queue,
   });
   const streams = new Streams({ ...options, vms, work, holders, owners, cloneBases, desired, owed });
-  runs.streamsOf = (vm) => streams.resume(vm);
+  queue.observe("stream", (vm) => streams.resume(vm));
   storage.streamPins.definitionsOf = (vm) => registry.everywhere(vm);
   const diskRecovery: DiskRecovery = new DiskRecovery({
     monitor,
     vms,
     work,
-    locks,
-    runs,
+    queue,
     hooks,
     health,
     log,

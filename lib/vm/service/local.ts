@@ -1,11 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { KeyedMutex } from "../../std/mutex.ts";
 import { Variables } from "../changes/variables.ts";
 import { DesiredStates } from "../guest/desired_states.ts";
-import { BackupRuns } from "../local/backup_runs.ts";
 import { LocalVms } from "../local/local_vms.ts";
 import { PendingChanges } from "../local/pending_changes.ts";
-import { VmTurns } from "../local/turns.ts";
 import { OperationLog } from "../operations/operation_log.ts";
 import type { VmServiceOptions } from "./options.ts";
 import { VmAssociations } from "../associations/associations.ts";
@@ -13,17 +10,13 @@ import { systemTimers } from "../../std/timers.ts";
 import { DebtFile } from "../owed/debt_file.ts";
 import { OwedGuests } from "../owed/owed_guests.ts";
 import type { OwingHost } from "../owed/port.ts";
+import { VmQueue } from "../queue/queue.ts";
 
-/** How long an operation waits for earlier ones on the same VM. */
-const TURN_TIMEOUT_MS = 60_000;
-
-/** This host's VMs, and the locks that order the operations on each. */
+/** This host's VMs, and the queue that orders the work on each. */
 export interface LocalParts {
   readonly vms: LocalVms;
-  readonly locks: KeyedMutex;
+  readonly queue: VmQueue;
   readonly locked: (vm: string, task: () => Promise<void>) => Promise<void>;
-  readonly turns: VmTurns;
-  readonly runs: BackupRuns;
   readonly vmName: (vm: string) => string;
   readonly hostName: (uuid: string) => string;
   readonly desired: DesiredStates;
@@ -43,10 +36,9 @@ export function createLocalParts(
   const { hooks, savedAssociations, debtFile, timers = systemTimers, health } = options;
 
   const vms = new LocalVms({ hypervisor, monitor, inventory, log, isLeaving });
-  const locks = new KeyedMutex();
-  const locked = (vm: string, task: () => Promise<void>): Promise<void> => locks.run(vm, task);
-  const turns = new VmTurns(locks, TURN_TIMEOUT_MS);
-  const runs = new BackupRuns();
+  const queue = new VmQueue({ timers: systemTimers });
+  queue.observe("migration", (vm) => isLeaving(vm) ? {} : undefined);
+  const locked = (vm: string, task: () => Promise<void>): Promise<void> => queue.locked(vm, task);
   const vmName = (vm: string): string => vms.nameOf(vm);
   const hostName = (uuid: string): string => inventory.host(uuid)?.def.name ?? uuid;
   const desired = new DesiredStates({ haRecords, vmRecords, monitor, storage, clock, log, vms });
@@ -67,10 +59,8 @@ export function createLocalParts(
   const variables = new Variables({ hypervisor, storage, log });
   return {
     vms,
-    locks,
+    queue,
     locked,
-    turns,
-    runs,
     vmName,
     hostName,
     desired,

@@ -34,7 +34,7 @@ export function createMigrationParts(
 ): MigrationParts {
   const { hypervisor, monitor, equipment, inventory, storage, registry, hostSettings } = options;
   const { rekeyRecords, peers, clock, log, fault } = options;
-  const { vms, locks, locked, turns, runs, vmName, desired, owed, operationLog, variables } = local;
+  const { vms, queue, locked, vmName, desired, owed, operationLog, variables } = local;
   const { localDisks, owners, holders, lunGuests, cloneBases } = ownership;
   const { work } = journaling;
   const { lunHosts, fences, iscsiLogins, attachments } = devices;
@@ -74,7 +74,7 @@ export function createMigrationParts(
     log,
     operationLog,
     isOpen: isMigrating,
-    isLocked: (vm) => locks.isLocked(vm),
+    isLocked: (vm) => queue.isLocked(vm),
     isLeftOver: (vm) => desired.isLeftOver(vm),
   });
   const powerOffs = new PowerOffs({
@@ -84,7 +84,7 @@ export function createMigrationParts(
     log,
     nameOf: vmName,
     isLeaving: (vm) => migrationUseCases.isLeaving(vm),
-    cutOff: (vm, powerOff) => turns.cutOff(vm, powerOff),
+    queue,
     record: (vm, ts, failure) =>
       locked(vm, async () => {
         await operationLog.end("VmShutdown", vm, ts, failure);
@@ -120,13 +120,12 @@ export function createMigrationParts(
     attachments,
     cloneBases,
     iscsiLogins,
-    runs,
+    queue,
     clock,
     log,
     planner,
     migrations,
     variables,
-    powerOffs,
   });
   const target = new MigrationTarget({
     hypervisor,

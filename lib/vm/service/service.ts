@@ -2,7 +2,6 @@
 import { type Recoverable, recoverAll } from "../../diagnostics/recoverable.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { methodsOf } from "../../std/methods_of.ts";
-import type { KeyedMutex } from "../../std/mutex.ts";
 import type { DeletedVmsOptions } from "../changes/deleted_vms.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { VmWork } from "../changes/work.ts";
@@ -13,7 +12,6 @@ import type { Freezes } from "../guest/freezes.ts";
 import type { Guests } from "../guest/guests.ts";
 import type { TpmMirror } from "../guest/tpm_mirror.ts";
 import type { LunUseCases, MigrationTargetUseCases, VmUseCases } from "../interfaces/use_cases.ts";
-import type { BackupRuns } from "../local/backup_runs.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { VolumePoolService } from "../luns/volume_pool_service.ts";
 import type { MigrationUseCases } from "../migration/migration_use_cases.ts";
@@ -46,15 +44,15 @@ import type { VmAssociations } from "../associations/associations.ts";
 import type { Changes } from "../changes/changes.ts";
 import type { OwedGuests } from "../owed/owed_guests.ts";
 import type { OwingHost } from "../owed/port.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** What features build their own operations on VMs from. */
 interface VmPrimitives {
   readonly vms: LocalVms;
   readonly work: VmWork;
   /** One lock per VM. */
-  readonly locks: KeyedMutex;
+  readonly queue: VmQueue;
   readonly associations: VmAssociations;
-  readonly runs: BackupRuns;
   readonly freezes: Freezes;
   readonly owed: OwedGuests;
   readonly changes: Pick<Changes, "apply">;
@@ -143,7 +141,7 @@ export function createVmService(options: VmServiceOptions): VmService {
   const running = createGuestParts(options, local, ownership, journaling, devices, definitions, migration);
 
   const { hypervisor, monitor, storage, registry, journal, secrets, clock, log } = options;
-  const { vms, locks, runs, desired, owed, associations } = local;
+  const { vms, queue, desired, owed, associations } = local;
   const { localDisks, clones, index, owners, holders, lunGuests, cloneBases, nameClaims } = ownership;
   const { liveDisks } = ownership;
   const { shared, settlement, work, disks, diskRecovery } = journaling;
@@ -191,9 +189,8 @@ export function createVmService(options: VmServiceOptions): VmService {
       changes: journaling.changes,
       vms,
       work,
-      locks,
+      queue,
       associations,
-      runs,
       freezes: journaling.freezes,
       owed,
       holders,
@@ -279,7 +276,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       return new Map([...wiped.map(({ path }) => [path, "a wipe"] as const), ...ofVolumes, ...users]);
     },
     recordDisks: (vm, paths) =>
-      locks.run(vm, async () => {
+      queue.locked(vm, async () => {
         const has = disksOf(monitor.domain(vm)?.xml ?? "") ?? [];
         return await owners.hold(vm, paths.filter((path) => has.includes(path)));
       }),
@@ -303,11 +300,7 @@ export function createVmService(options: VmServiceOptions): VmService {
     ...methodsOf(registration, "register"),
     ...methodsOf(guests, "pause", "resume", "signal"),
     ...methodsOf(rescans, "rescan"),
-    ...methodsOf(migrationUseCases, "coldTargets"),
-    async migrate(uuid, ...others) {
-      workflows.requireNoStop(uuid, "migrate");
-      return await migrationUseCases.migrate(uuid, ...others);
-    },
+    ...methodsOf(migrationUseCases, "coldTargets", "migrate"),
     create: (request, uuid = crypto.randomUUID(), control) => creations.create(request, uuid, control),
     async delete(uuid, ...others) {
       const outcome = await deletions.delete(uuid, ...others);

@@ -16,7 +16,6 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangePlan } from "../changes/change_plan.ts";
 import type { Changes } from "../changes/changes.ts";
 import type { LiveCloning, LiveRead, TemporarySnapshot } from "../changes/clones.ts";
-import type { BackupRuns } from "../local/backup_runs.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm, type LayerState } from "./layered_vm.ts";
 import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
@@ -27,16 +26,17 @@ import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { allWarnings, type MessageLike, msg, safe } from "../../model/message.ts";
 import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
+import type { RunningWork } from "../queue/queue.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
 
 const ACTIVITIES = { clone: "cloned", export: "exported", template: "copied to a template" } as const;
+const NAMES = { clone: "a clone", export: "an export", template: "a template" } as const;
 
 type Options = SnapshotsOptions & ScratchCopyOptions & {
   readonly monitor: Pick<HostMonitor, "domain">;
   readonly storage: Pick<Storage, "contents">;
   readonly changes: Pick<Changes, "apply">;
-  readonly runs: BackupRuns;
   readonly snapshots: Pick<Snapshots, "tidy">;
 };
 
@@ -53,7 +53,7 @@ export class LiveClones implements LiveCloning {
     sources: readonly string[],
     verb: string = "clone",
   ): Promise<MessageLike | undefined> {
-    this.o.runs.requireNone(uuid, this.o.vms.what(uuid, verb));
+    this.o.work.requireFree(uuid, "clone", this.o.vms.what(uuid, verb));
     await this.#locked(
       uuid,
       verb,
@@ -94,21 +94,28 @@ export class LiveClones implements LiveCloning {
   }
 
   async read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T> {
-    const { runs, vms, snapshots, monitor } = this.o;
-    const { uuid, verb, control } = request;
-    runs.requireNone(uuid, vms.what(uuid, verb));
-    const risk = await this.#risk(uuid, request.sources);
-    if (risk) control?.warn(risk);
-    const copy = async (stopped: AbortSignal): Promise<T> => {
+    const { work, snapshots, monitor } = this.o;
+    const { uuid, verb, control, purpose = "clone" } = request;
+    let hasBegun = false;
+    const copy = async ({ signal: stopped }: RunningWork): Promise<T> => {
+      hasBegun = true;
+      const risk = await this.#risk(uuid, request.sources);
+      if (risk) control?.warn(risk);
       const signal = alsoAbortedBy(control?.signal, stopped);
       if (request.sources.some(lacksSnapshots)) return await this.#readScratchCopy(request, signal, task);
       const snapshot = await this.#locked(uuid, verb, {}, (vm) => this.#take(vm, request));
       return await task({ ...snapshot, signal });
     };
     try {
-      return await runs.run(uuid, 1_000 * BACKUP_DEADLINE_S, copy, ACTIVITIES[request.purpose ?? "clone"]);
+      const label = { name: NAMES[purpose], activity: msg`it is being ${safe(ACTIVITIES[purpose])}` };
+      return await work.queued(
+        uuid,
+        verb,
+        { kind: "clone", label, deadlineMs: 1_000 * BACKUP_DEADLINE_S },
+        copy,
+      );
     } finally {
-      if (mayBeUnfinished(monitor.domain(uuid)?.xml)) {
+      if (hasBegun && mayBeUnfinished(monitor.domain(uuid)?.xml)) {
         await snapshots.tidy(uuid).catch((error) => {
           if (isDefect(error)) throw error;
           control?.warn(msg`the original's temporary snapshot is removed later: ${errorDetail(error)}`);

@@ -13,7 +13,6 @@ import { labelsOf, layerId, type SnapshotOptions } from "../../model/storage/sna
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Clock } from "../../std/clock.ts";
-import { regularly } from "../../std/regularly.ts";
 import { imageDisks } from "../changes/layered_disks.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { VmWork } from "../changes/work.ts";
@@ -31,10 +30,9 @@ import type {
   SnapshotUseCases,
 } from "../interfaces/disk_use_cases.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
-import type { VmTurns } from "../local/turns.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { LayeredVm } from "./layered_vm.ts";
-import { SnapshotReaders } from "./readers.ts";
+import { requestFor } from "../queue/waiting.ts";
 import {
   definitionOn,
   type ReadingOptions,
@@ -56,6 +54,7 @@ import { type ChangeOutcome, outcomeWarning } from "../interfaces/use_cases.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { snapshotsWith } from "../../model/storage/retained_disks.ts";
 import { type MessageLike, msg, safe, withFields } from "../../model/message.ts";
+import type { RunningWork, VmQueue } from "../queue/queue.ts";
 
 const FORGOTTEN_FILES = "their files stay beside the disks, with .layer- in their names";
 
@@ -63,10 +62,8 @@ const FORGOTTEN_FILES = "their files stay beside the disks, with .layer- in thei
 export interface SnapshotsOptions extends ReadingOptions, Pick<FreezeOptions, "freezes"> {
   readonly platform: Pick<ClusterPlatform, "context" | "readsSubclusters">;
   readonly work: VmWork;
-  readonly turns: Pick<VmTurns, "isAwaited">;
+  readonly queue: VmQueue;
   readonly shared: Pick<SharedDefinitions, "require">;
-  /** @throws VirtxError vm_busy: the VM is being backed up */
-  readonly requireNoBackup: (uuid: string, what: MessageLike) => void;
   readonly clock: Clock;
 }
 
@@ -78,13 +75,10 @@ interface RevertPlan {
 
 /** The states in which layers are made and merged. A paused guest holds no leases. */
 const STEADY: readonly Runstate[] = [...OFF, Runstate.running];
-/** How often a merge looks whether it has to give way. */
-const LOOK_MS = 200;
 
 /** The use cases for the snapshots of this host's VMs. */
 export class Snapshots implements SnapshotUseCases {
   readonly #o: SnapshotsOptions;
-  readonly #readers = new SnapshotReaders();
 
   constructor(options: SnapshotsOptions) {
     this.#o = options;
@@ -217,7 +211,16 @@ export class Snapshots implements SnapshotUseCases {
   #hold(read: SnapshotOfVm, host?: string): HeldSnapshot {
     const requireUnchanged = async (): Promise<undefined> =>
       void requireSameFiles(read, await definitionOn(this.#o, read.uuid, host));
-    return { ...this.#readers.hold(read.uuid, read.snapshot.id), requireUnchanged };
+    const reader = this.#o.work.hold(read.uuid, "read a snapshot of", {
+      kind: "reader",
+      snapshot: read.snapshot.id,
+    });
+    return { [Symbol.dispose]: reader[Symbol.dispose], requireUnchanged };
+  }
+
+  /** @param snapshot an ID; by default any snapshot of the VM. @throws VmBusy */
+  #requireUnread(uuid: string, cannot: MessageLike, snapshot?: string): void {
+    this.#o.queue.require(uuid, requestFor({ kind: "merge", snapshot }), cannot);
   }
 
   #planRevert(
@@ -259,7 +262,7 @@ export class Snapshots implements SnapshotUseCases {
     let warnings: readonly string[] = [];
     const what = this.#o.vms.what(uuid, "revert");
     const prepare = async (): Promise<void> => {
-      this.#o.requireNoBackup(uuid, what);
+      this.#o.work.requireFree(uuid, "snapshot", what);
       await using vm = await LayeredVm.open(this.#o, uuid, "revert", OFF);
       await onStorage(msg`Cannot ${what}`, async () => {
         const state = await new Tidying(this.#o, vm).prepare(QUICK);
@@ -308,15 +311,15 @@ export class Snapshots implements SnapshotUseCases {
 
   async releaseDisks(uuid: string, paths: readonly string[], control?: OperationControl): Promise<void> {
     const what = this.#o.vms.what(uuid, "delete");
-    this.#o.requireNoBackup(uuid, what);
-    this.#readers.requireNone(uuid, msg`Cannot ${what}`);
+    this.#o.work.requireFree(uuid, "snapshot", what);
+    this.#requireUnread(uuid, msg`Cannot ${what}`);
     await using vm = await LayeredVm.open(this.#o, uuid, "delete", OFF);
     await onStorage(msg`Cannot ${what}`, async () => {
       let { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
       const names = new Set(paths.flatMap((path) => snapshotsWith(tree, path)).map(({ name }) => name));
       for (const name of names) tree = trees.deleted(tree, find(tree, name));
       await vm.save(tree, "deleted");
-      // It gives way to no other operation: the next scheduled snapshot would make it start over.
+      // Nothing interrupts it, since the deletion could not go on later.
       await new Tidying(this.#o, vm, alsoAbortedBy(control?.signal, this.#o.work.closing), control).run(ALL);
     });
   }
@@ -423,14 +426,14 @@ export class Snapshots implements SnapshotUseCases {
   };
 
   /** Goes on with what a crash, another host or another operation has left. */
-  async tidy(uuid: string): Promise<void> {
-    await this.#change(uuid, "merge the snapshots of", STEADY, undefined, async (vm) => {
+  async tidy(uuid: string, within?: RunningWork): Promise<void> {
+    await this.#change(uuid, "merge the snapshots of", STEADY, { within }, async (vm) => {
       for (const { name, isTemporary } of trees.named(readTree(vm.domain.xml))) {
         if (!isTemporary) continue;
         const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
         await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
       }
-      await this.#tidy(vm, ALL, undefined, { isRepeated: true });
+      await this.#tidy(vm, ALL);
     });
   }
 
@@ -466,51 +469,42 @@ export class Snapshots implements SnapshotUseCases {
     uuid: string,
     verb: string,
     allowed: readonly Runstate[],
-    { signal, isDryRun }: Mode & { readonly signal?: AbortSignal } = {},
+    { signal, isDryRun, within }: Mode & {
+      readonly signal?: AbortSignal;
+      readonly within?: RunningWork | undefined;
+    } = {},
     task: (vm: LayeredVm) => Promise<T> | T,
     deleted?: string,
   ): Promise<T> {
-    const { vms, work, requireNoBackup } = this.#o;
+    const { vms, work, queue } = this.#o;
     return await work.onStorage(uuid, verb, async () => {
-      requireNoBackup(uuid, vms.what(uuid, verb));
       await using vm = await LayeredVm.open(this.#o, uuid, verb, allowed, { isDryRun });
       const cannot = msg`Cannot ${vms.what(uuid, verb)}`;
-      if (deleted !== undefined && this.#readers.has(uuid)) {
+      if (deleted !== undefined && queue.has(uuid, "reader")) {
         const { id = "" } = trees.named(readTree(vm.domain.xml)).find(({ name }) => name === deleted) ?? {};
-        this.#readers.requireNone(uuid, cannot, id);
+        this.#requireUnread(uuid, cannot, id);
       }
       return await onStorage(cannot, async () => await task(vm));
-    }, { signal, isDryRun });
+    }, { kind: "snapshot", signal, isDryRun, within });
   }
 
-  /**
-   * A merge gives way to other operations on the VM, and starts over later. Then it no longer gives way to
-   * scheduled ones, or it would never end if it takes longer than their interval.
-   */
-  async #tidy(
-    vm: LayeredVm,
-    kinds: typeof ALL,
-    control?: OperationControl,
-    { isRepeated = false }: { readonly isRepeated?: boolean } = {},
-  ): Promise<Tidying> {
-    const { work, turns } = this.#o;
-    const awaited = new AbortController();
-    const mustGiveWay = (): boolean =>
-      work.isClosing || turns.isAwaited(vm.uuid, { ignoresScheduled: isRepeated });
-    using _watch = regularly(LOOK_MS, () => mustGiveWay() && awaited.abort());
+  /** A request interrupts the merge, and the recovery repeats it later. Needs the VM's lock. */
+  async #tidy(vm: LayeredVm, kinds: typeof ALL, control?: OperationControl): Promise<Tidying> {
+    const { work, queue } = this.#o;
+    using merge = work.hold(vm.uuid, "merge the snapshots of", { kind: "merge" });
     try {
-      const signal = alsoAbortedBy(control?.signal, awaited.signal);
+      const signal = alsoAbortedBy(control?.signal, merge.signal, work.closing);
       const tidying = new Tidying(this.#o, vm, signal, control);
       // A merge would change the files under a reader. The recovery repeats it.
-      const isRead = kinds === ALL && this.#readers.has(vm.uuid);
+      const isRead = kinds === ALL && queue.has(vm.uuid, "reader");
       await tidying.run(isRead ? QUICK : kinds);
       if (isRead && trees.nextStep((await vm.read()).tree)) {
-        this.#readers.requireNone(vm.uuid, msg`the merge has to wait`);
+        this.#requireUnread(vm.uuid, msg`the merge has to wait`);
       }
       return tidying;
     } catch (error) {
-      const hasGivenWay = awaited.signal.aborted && error instanceof VirtxError && error.kind === "cancelled";
-      throw hasGivenWay ? new VirtxError("cancelled", msg`another operation has priority`) : error;
+      const isCancelled = error instanceof VirtxError && error.kind === "cancelled";
+      throw isCancelled && merge.signal.aborted ? merge.signal.reason : error;
     }
   }
 

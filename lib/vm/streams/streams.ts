@@ -6,7 +6,7 @@ import { isStreaming, readStreams } from "../../domain_xml/copies/streams.ts";
 import { STREAM_OPERATION } from "../../model/disk_stream.ts";
 import { inBackground } from "../../std/background.ts";
 import { delay } from "../../std/delay.ts";
-import type { Blocker } from "../local/patience.ts";
+import type { ObservedWork } from "../queue/queue.ts";
 import { currentOperation, type OperationControl, OperationHandle } from "../operations/operation_handle.ts";
 import type { StreamRunOptions } from "./stream_run.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
@@ -31,7 +31,9 @@ const ARRIVAL_POLL_MS = 1_000;
  */
 export class Streams implements Disposable {
   readonly #o: Options;
-  readonly #runs = new Map<string, Blocker>();
+  readonly #runs = new Map<string, ObservedWork>();
+  /** These stand in for the runs that cannot begin yet. */
+  readonly #polls = new Map<string, ObservedWork>();
   readonly #damaged = new Set<string>();
   /** A run outlives the request that happens to begin it. */
   readonly #outsideRequest = AsyncLocalStorage.snapshot();
@@ -52,14 +54,15 @@ export class Streams implements Disposable {
   }
 
   /** Makes sure that a VM's streams are being worked on. Undefined if it has none. */
-  resume(vm: string): Blocker | undefined {
+  resume(vm: string): ObservedWork | undefined {
     const { monitor, work } = this.#o;
     const domain = monitor.domain(vm);
     this.#reportDamage(vm);
     if (!isStreaming(domain?.xml)) return undefined;
-    const name = "the background copy of its disks";
     if (domain?.arriving || work.isClosing) {
-      return { name, ended: delay(ARRIVAL_POLL_MS), operation: undefined };
+      return this.#polls.getOrInsertComputed(vm, () => ({
+        ended: delay(ARRIVAL_POLL_MS).then(() => void this.#polls.delete(vm)),
+      }));
     }
     const known = this.#runs.get(vm);
     if (known) return known;
@@ -67,8 +70,7 @@ export class Streams implements Disposable {
     const ended = this.#outsideRequest(() =>
       work.awaited(this.#run(vm, () => operation = currentOperation()))
     );
-    const run: Blocker = {
-      name,
+    const run: ObservedWork = {
       ended,
       get operation() {
         return operation;

@@ -7,6 +7,7 @@ import type { FaultHook } from "../../std/fault.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { OwedGuests } from "../owed/owed_guests.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** What workflows need of this host. */
 export interface WorkflowHost {
@@ -36,6 +37,7 @@ export interface WorkflowHost {
   /** Keeps high availability from acting on the VM's state, until disposed. */
   hold(vm: string): Disposable;
   readonly owed: Pick<OwedGuests, "open" | "of" | "hold" | "owe" | "amend" | "report" | "cancel">;
+  readonly queue: Pick<VmQueue, "run">;
   /** Aborts when virtxd begins to stop. */
   readonly closing: AbortSignal;
   readonly clock: Clock;

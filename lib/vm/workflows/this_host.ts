@@ -19,6 +19,7 @@ import type { LocalVms } from "../local/local_vms.ts";
 import { OperationHandle } from "../operations/operation_handle.ts";
 import type { OwedGuests } from "../owed/owed_guests.ts";
 import type { WorkflowHost } from "./port.ts";
+import type { VmQueue } from "../queue/queue.ts";
 
 /** How long another host may take to start a VM. */
 const START_MS = 300_000;
@@ -29,6 +30,7 @@ export interface WorkflowHostOptions {
   readonly monitor: HostMonitor;
   readonly inventory: Pick<Inventory, "vm">;
   readonly vms: LocalVms;
+  readonly queue: VmQueue;
   readonly work: VmWork;
   readonly guests: Guests;
   readonly desired: DesiredStates;
@@ -45,6 +47,7 @@ export function workflowHost(o: WorkflowHostOptions): WorkflowHost {
   /** QEMU's pid. It is 0 with other drivers, and libvirt may report a guest whose QEMU has just ended. */
   const pids = new Map<string, number>();
   return {
+    queue: o.queue,
     closing: o.work.closing,
     clock: o.clock,
     timers: o.timers,

@@ -10,6 +10,7 @@ import { type Checkpoint, PLAIN_START, type Step } from "./checkpoint.ts";
 import type { WorkflowChange } from "../interfaces/workflow.ts";
 import type { WorkflowHost } from "./port.ts";
 import { coded } from "../../model/message_codes.ts";
+import type { RunningWork } from "../queue/queue.ts";
 
 /** How often the state of a guest is looked up. That asks no libvirt. */
 const LOOK_MS = 100;
@@ -29,6 +30,7 @@ export class WorkflowRun {
   readonly #host: WorkflowHost;
   readonly #control: WorkflowControl;
   #state: Checkpoint;
+  #running: RunningWork | undefined;
   #isResumed = false;
   #isKeptOff = false;
   /** Set while it waits for the guest to shut down. Ends that wait. */
@@ -55,12 +57,20 @@ export class WorkflowRun {
     if (this.#state.steps[1]?.kind === "start") this.#waiting?.abort(this.#calledOff());
   }
 
-  /** Ends the workflow if it only waits for the guest. Returns whether it does. */
-  giveWay(): boolean {
-    this.#waiting?.abort(
-      new VirtxError("cancelled", msg`${this.#cannot}: it was superseded by a later request`),
+  /** From now on it tells the queue its phase, and ends its wait for the guest when it is interrupted. */
+  enter(running: RunningWork): void {
+    const { signal } = running;
+    this.#running = running;
+    signal.addEventListener(
+      "abort",
+      () => this.#waiting?.abort(VirtxError.wrap(signal.reason, this.#cannot)),
     );
-    return this.#waiting !== undefined;
+    this.#reportPhase();
+  }
+
+  #reportPhase(): void {
+    if (this.#running?.signal.aborted) return; // the workflow that supersedes it waits for its end
+    this.#running?.changeKind(this.#waiting ? "shutdown" : this.hasStopped ? "restart" : "workflow");
   }
 
   /** Returns the result of the change. */
@@ -190,6 +200,7 @@ export class WorkflowRun {
     if (this.#isKeptOff && this.#state.steps[1]?.kind === "start") throw this.#calledOff();
     if (typeof guest === "number" && !isRepeated) {
       this.#state = { ...this.#state, stopped: { guest, at: clock(), ...suspends && { isSuspended: true } } };
+      this.#reportPhase();
       await this.#owe();
     }
     this.#requireSameGuest();
@@ -238,6 +249,7 @@ export class WorkflowRun {
     const { timers, closing } = this.#host;
     const end = timers.now() + ms;
     const waiting = this.#waiting = new AbortController();
+    this.#reportPhase();
     const waitsfor = "the guest to shut down";
     this.#control.follow(() => this.#waiting && { total: 0, done: 0, rate: 0, timeleft: 0, waitsfor });
     try {
@@ -258,6 +270,7 @@ export class WorkflowRun {
       return true;
     } finally {
       this.#waiting = undefined;
+      this.#reportPhase();
     }
   }
 

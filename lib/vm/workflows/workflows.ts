@@ -1,14 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { WorkflowPlan, WorkflowStep } from "../../model/api.gen.ts";
 import { DRY_RUN } from "../../model/dry_run.ts";
-import { VirtxError } from "../../model/error.ts";
-import { msg, withListFields } from "../../model/message.ts";
+import { withListFields } from "../../model/message.ts";
 import { SHUTDOWN_DEADLINE_S, type StopOptions, type VmBootOptions } from "../../model/vm.ts";
 import type { WorkflowControl } from "../operations/operation_handle.ts";
 import { beginningOf, type Checkpoint } from "./checkpoint.ts";
 import type { CheckedChange, Workflow, WorkflowUseCases } from "../interfaces/workflow.ts";
 import type { WorkflowHost } from "./port.ts";
 import { WorkflowRun } from "./workflow_run.ts";
+import { requestFor } from "../queue/waiting.ts";
 
 /**
  * Checks workflows, and lets one at a time work on a VM. They do not hold the VM's lock between their steps,
@@ -18,7 +18,6 @@ export class Workflows implements WorkflowUseCases {
   readonly #host: WorkflowHost;
   /** Also those that are still being checked. */
   readonly #runs = new Set<WorkflowRun>();
-  readonly #active = new Map<string, { readonly run: WorkflowRun; readonly ended: Promise<void> }>();
 
   constructor(host: WorkflowHost) {
     this.#host = host;
@@ -70,33 +69,14 @@ export class Workflows implements WorkflowUseCases {
     for (const run of this.#runs) if (run.vm === vm) run.keepOff();
   }
 
-  /** @throws VirtxError vm_busy: a workflow stops the guest, and could not go on with it on another host */
-  requireNoStop(vm: string, verb: string): void {
-    const run = this.#active.get(vm)?.run;
-    if (run?.hasStopped) throw this.#busy(run, verb);
-  }
-
-  /** A workflow that only waits for its guest gives way, for example to a restart by force. */
-  async #alone(run: WorkflowRun, work: () => Promise<unknown>): Promise<unknown> {
-    const { vm } = run;
-    for (let earlier = this.#active.get(vm); earlier; earlier = this.#active.get(vm)) {
-      if (!earlier.run.giveWay()) throw this.#busy(earlier.run, run.verb);
-      await earlier.ended;
-    }
-    const { promise: ended, resolve } = Promise.withResolvers<void>();
-    this.#active.set(vm, { run, ended });
-    try {
-      return await work();
-    } finally {
-      this.#active.delete(vm);
-      resolve();
-    }
-  }
-
-  #busy({ vm, verb: other }: WorkflowRun, verb: string): VirtxError {
-    const what = (verb: string) => this.#host.what(vm, verb);
-    const why = msg`another operation (${what(other)}) is in progress; wait for it, or cancel it`;
-    return new VirtxError("vm_busy", msg`Cannot ${what(verb)}: ${why}`, { retryAfterS: 10 });
+  /** A workflow that only waits for its guest is superseded, for example by a restart by force. */
+  #alone(run: WorkflowRun, work: () => Promise<unknown>): Promise<unknown> {
+    const { queue, what } = this.#host;
+    const request = requestFor({ kind: "workflow", what: what(run.vm, run.verb) });
+    return queue.run(run.vm, request, (running) => {
+      run.enter(running);
+      return work();
+    });
   }
 
   async #check<Result>(

@@ -2,13 +2,14 @@
 import assert from "node:assert/strict";
 import { withRightCheck } from "../../../lib/access/waiting_change.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
-import { KeyedMutex } from "../../../lib/std/mutex.ts";
-import { VmBlocked } from "../../../lib/vm/local/patience.ts";
-import { VmTurns } from "../../../lib/vm/local/turns.ts";
 import { AccessHosts } from "./support/access_hosts.ts";
+import { VmQueue } from "../../../lib/vm/queue/queue.ts";
+import { systemTimers } from "../../../lib/std/timers.ts";
+import { VmBusy } from "../../../lib/vm/queue/errors.ts";
+import { withConfirmedRight } from "../../../lib/vm/queue/waiting.ts";
 
 function scene() {
-  const turns = new VmTurns(new KeyedMutex(), 60_000);
+  const queue = new VmQueue({ timers: systemTimers });
   const state = { hasRight: true, steps: [] as string[] };
   return {
     state,
@@ -16,7 +17,11 @@ function scene() {
       if (!state.hasRight) throw new VirtxError("denied", "your login has ended");
     },
     locked: (task: () => unknown, isDryRun = false) =>
-      turns.run("vm", async () => await task(), { what: "change it", isDryRun }),
+      queue.run(
+        "vm",
+        { kind: "change", origin: "user" },
+        () => withConfirmedRight(async () => await task(), isDryRun),
+      ),
   };
 }
 
@@ -34,10 +39,10 @@ Deno.test("a change that waits for its VM's lock is refused if its right ends me
 
 Deno.test("a change is checked after a dry run and after a backup has blocked it, but not once it has acted", async () => {
   const { state, check, locked } = scene();
-  const blocker = { name: "a backup", ended: Promise.resolve(), operation: undefined };
+  const busy = new VmBusy("vm_busy", "it is being backed up", { blocker: {} as never, reason: "copy" });
   await withRightCheck(check, async () => {
     await locked(() => {}, true);
-    await assert.rejects(locked(() => Promise.reject(new VmBlocked("busy", blocker))), VmBlocked);
+    await assert.rejects(locked(() => Promise.reject(busy)), VmBusy);
     state.hasRight = false;
     await assert.rejects(locked(() => state.steps.push("too late")), { kind: "denied" });
     state.hasRight = true;

@@ -22,7 +22,12 @@ Deno.test("sparsify skips a volume in use, and measures the others before and af
   const { signal } = new AbortController();
   const control = { signal, follow() {}, warn: (text: unknown) => warnings.push(String(text)) };
   const sparsify = (...paths: string[]): Promise<number> =>
-    sparsifyAll({ disks: { native: () => pool } } as never, paths, control as never, () => false);
+    sparsifyAll(
+      { disks: { native: () => pool } } as never,
+      paths,
+      control as never,
+      new AbortController().signal,
+    );
   assert.equal(await sparsify(open, idle), 60);
   assert.deepEqual(measured, [open, idle, idle]);
   assert.deepEqual(warnings, [`skipped: disk "${open}" is in use: refused`]);

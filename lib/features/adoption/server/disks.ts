@@ -85,8 +85,8 @@ export class AdoptedDisks implements DiskAdoption {
 
   async #change(vm: string, changes: readonly PathChange[], mode: Mode = {}): Promise<void> {
     if (changes.length === 0) return;
-    const { vms, runs, holders } = this.core.vms.primitives;
-    runs.requireNone(vm, vms.what(vm, VERB));
+    const { vms, work, holders } = this.core.vms.primitives;
+    work.requireFree(vm, "snapshot", vms.what(vm, VERB));
     const isRenaming = changes.some(({ rename }) => rename);
     await vms.require(vm, VERB, isRenaming ? OFF : [...OFF, Runstate.running, Runstate.paused]);
     await holders.require(vm, VERB, mode);

@@ -35,7 +35,6 @@ import { onStorage } from "../../../posix/storage_error.ts";
 import type { BackupObjects } from "./objects.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { parseIfJson } from "../../../std/json.ts";
-import type { KeyedMutex } from "../../../std/mutex.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { oldestFirst } from "../../../storage/backups/catalog.ts";
 import type { GuestDrive, GuestFiles } from "../../../storage/guest_files.ts";
@@ -45,7 +44,6 @@ import { storedVmdef } from "../../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../../../vm/changes/clones.ts";
 import type { FreezeOptions } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
-import type { BackupRuns } from "../../../vm/local/backup_runs.ts";
 import { endGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import { saveMachineState } from "../../../vm/changes/machine_state.ts";
@@ -68,8 +66,10 @@ import { BackupFolds } from "./folds.ts";
 import { Restorability } from "./restorability.ts";
 import type { BackupServices } from "./targets.ts";
 import { diskBudget } from "../../../model/access/quota_error.ts";
-import { mention, msg, safe } from "../../../model/message.ts";
+import { mention, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { labelBackup } from "../../../storage/backups/labels.ts";
+import type { RunningWork, VmQueue } from "../../../vm/queue/queue.ts";
+import { confirmRight } from "../../../access/waiting_change.ts";
 
 /**
  * Dependencies of {@link Backups}.
@@ -92,11 +92,9 @@ export type BackupsOptions = OriginalOptions & FreezeOptions & {
   >;
   readonly store: BackupStore;
   readonly inventory: Inventory;
-  readonly runs: BackupRuns;
+  readonly queue: VmQueue;
   readonly associations: Pick<VmAssociations, "toRecord">;
   readonly backupServices: BackupObjects & Pick<BackupServices, "slots" | "olderHosts">;
-  /** One lock per VM. */
-  readonly locks: KeyedMutex;
   readonly clock: Clock;
 };
 
@@ -192,10 +190,9 @@ export class Backups implements BackupUseCases {
   }
 
   async take(uuid: string, request: Request, control?: OperationControl): Promise<Backup> {
-    const { vms, work, runs, store, locks, log } = this.#o;
+    const { vms, work, queue, store, log } = this.#o;
     const what = vms.what(uuid, "back up");
-    runs.requireNone(uuid, what);
-    const run = async (stopped: AbortSignal) => {
+    const run = async ({ signal: stopped }: RunningWork) => {
       try {
         const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
         return await this.#copy(uuid, request, signal, control).catch((error) => {
@@ -207,12 +204,15 @@ export class Backups implements BackupUseCases {
         });
       } finally {
         await this.#room.release(uuid);
-        await locks.run(uuid, () => this.close(uuid)).catch((error) =>
+        await queue.locked(uuid, () => this.close(uuid)).catch((error) =>
           logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
         );
       }
     };
-    const backup = await work.awaited(runs.run(uuid, 1_000 * request.deadline, run));
+    const backup = await work.queued(uuid, "back up", {
+      kind: "backup",
+      deadlineMs: 1_000 * request.deadline,
+    }, run);
     const { pool, name } = backup;
     log.info("VM backed up", { vm: uuid, pool, name });
     // Nobody waits for a scheduled backup, so that one looks for missing files in all older ones.
@@ -228,9 +228,9 @@ export class Backups implements BackupUseCases {
   }
 
   async checkTake(uuid: string, request: BackupOptions): Promise<void> {
-    const { hypervisor, vms, work, runs, holders } = this.#o;
+    const { hypervisor, vms, work, holders } = this.#o;
     const verb = "back up", what = vms.what(uuid, verb);
-    runs.requireNone(uuid, what);
+    work.requireFree(uuid, "backup", what);
     const original = await hypervisor.isActive(uuid)
       ? undefined
       : await Original.read(this.#o, uuid, verb, true);
@@ -284,10 +284,9 @@ export class Backups implements BackupUseCases {
   }
 
   async delete(vm: string, name: string, mode: Mode = {}): Promise<void> {
-    const { store, runs, vms, log } = this.#o;
-    const what = vms.what(vm, msg`delete backup ${name} of`);
-    runs.requireNoneButStreams(vm, what);
-    await onStorage(msg`Cannot ${what}`, async () => store.delete(await store.find(vm, name), mode));
+    const { store, log } = this.#o;
+    const remove = async (): Promise<void> => await store.delete(await store.find(vm, name), mode);
+    await this.#prune(vm, msg`delete backup ${name} of`, remove);
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
   }
 
@@ -304,11 +303,18 @@ export class Backups implements BackupUseCases {
   }
 
   async fold(vm: string, name: string, control?: OperationControl, mode: Mode = {}): Promise<void> {
-    const { runs, vms, log } = this.#o;
-    const what = vms.what(vm, msg`fold backup ${name} of`);
-    runs.requireNoneButStreams(vm, what);
-    await onStorage(msg`Cannot ${what}`, () => this.folds.foldAway(vm, name, control, mode));
+    const { log } = this.#o;
+    await this.#prune(vm, msg`fold backup ${name} of`, () => this.folds.foldAway(vm, name, control, mode));
     if (!mode.isDryRun) log.info("backup deleted", { vm, name });
+  }
+
+  /** A backup that is being taken may build on the one that goes. */
+  async #prune(vm: string, verb: MessageLike, task: () => Promise<void>): Promise<void> {
+    const { vms, work } = this.#o;
+    await work.queued(vm, verb, { kind: "prune" }, () => {
+      confirmRight();
+      return onStorage(msg`Cannot ${vms.what(vm, verb)}`, task);
+    });
   }
 
   async verify(vm: string, name?: string, control?: OperationControl): Promise<BackupVerification> {

@@ -18,19 +18,17 @@ import {
   removeBitmaps,
 } from "../../../vm/changes/bitmap_removal.ts";
 import { BACKUP_SNAPSHOT } from "../../../vm/snapshots/native.ts";
-import type { KeyedMutex } from "../../../std/mutex.ts";
 import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import type { OriginalOptions } from "../../../vm/changes/clones.ts";
-import type { BackupRuns } from "../../../vm/local/backup_runs.ts";
+import type { VmQueue } from "../../../vm/queue/queue.ts";
 
 const VERB = "stop tracking the changes of";
 
 type Options = OriginalOptions & {
   readonly storage: Pick<Storage, "disks">;
   readonly store: BackupStore;
-  readonly runs: BackupRuns;
-  readonly locks: KeyedMutex;
+  readonly queue: Pick<VmQueue, "blockerOf">;
   readonly log: Logger;
   /** The pools that may have backups of a VM, and that this host cannot see. */
   readonly outOfSight: (vm: string) => Promise<readonly string[]>;
@@ -80,10 +78,9 @@ export class ChangeTracking {
    * @throws VirtxError vm_busy; wrong_state; conflict; storage
    */
   async end(vm: string, { keepsNeeded, isDryRun }: Mode & { readonly keepsNeeded: boolean }): Promise<void> {
-    const { vms, work, runs, holders, store } = this.#o;
+    const { vms, work, holders, store } = this.#o;
     const what = vms.what(vm, VERB);
     await work.onStorage(vm, VERB, async () => {
-      runs.requireNone(vm, what);
       await vms.require(vm, VERB, [...OFF, Runstate.running]);
       await holders.require(vm, VERB, { isDryRun });
       if (isDryRun) return;
@@ -104,7 +101,7 @@ export class ChangeTracking {
         }
         this.#unstored.set(vm, new Set(needed));
       });
-    }, { isDryRun });
+    }, { kind: "snapshot", isDryRun });
   }
 
   /** Removes what deletions on other hosts, crashes and earlier versions have left. */
@@ -120,13 +117,13 @@ export class ChangeTracking {
 
   /** It only takes the lock of a VM that has something to remove, and waits for nobody. */
   async #sweep(vm: string): Promise<void> {
-    const { monitor, store, runs, locks } = this.#o;
+    const { monitor, store, queue } = this.#o;
     const { runstate = Runstate.paused, xml = "" } = monitor.domain(vm) ?? {};
     if (![...OFF, Runstate.running].includes(runstate) || !xml.includes("qcow2")) return;
     const holder = await this.#holder(vm, []);
     if ((await this.#unneeded(holder, [])).length === 0 || !await this.#seesAllPools(vm)) return;
     const unneeded = await this.#unneeded(holder, idsOf(await latestBackups(store, vm)));
-    if (unneeded.length > 0 && !runs.has(vm) && !locks.isLocked(vm)) {
+    if (unneeded.length > 0 && !queue.blockerOf(vm, { kind: "snapshot", origin: "schedule" })) {
       await this.end(vm, { keepsNeeded: true });
     }
   }

@@ -22,6 +22,7 @@ import { findSkippedDisks, type SkippedDisks, type SkippedDisksOptions } from ".
 import type { BackupServices } from "./targets.ts";
 import type { LazyBackups } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
+import { COPIES } from "../../../vm/queue/rules.ts";
 
 type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & SkippedDisksOptions & {
   readonly storage: Pick<Storage, "backupAlerts" | "restoreAlerts">;
@@ -78,7 +79,7 @@ export class BackupService implements LazyBackups {
 
   /** Has the core end the restore drills and backups that a crash has interrupted. */
   registerRecovery(hooks: VmHooks): void {
-    const { work, runs } = this.#o;
+    const { work, queue } = this.#o;
     hooks.recoverySteps.push({ name: "restore drills", recover: () => this.endDrills(), isOptional: true });
     hooks.streamSources.set("backup", {
       verify: async (stream, signal) => await (await this.liveRestores()).verify(stream, signal),
@@ -87,7 +88,11 @@ export class BackupService implements LazyBackups {
       isNeeded: (xml) => readMark(xml, "backup") !== undefined,
       run: async (vm) => {
         const backups = await this.backups();
-        await work.onStorage(vm, "end the backup of", async () => runs.has(vm) || await backups.close(vm));
+        await work.onStorage(
+          vm,
+          "end the backup of",
+          async () => queue.has(vm, ...COPIES) || await backups.close(vm),
+        );
       },
     });
   }

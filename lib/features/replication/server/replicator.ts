@@ -38,6 +38,7 @@ import { SourceNames } from "./source/source_names.ts";
 import { StateReports } from "./source/state_reports.ts";
 import { SourceStates } from "./target/source_states.ts";
 import { Twins } from "./common/twins.ts";
+import { COPIES } from "../../../vm/queue/rules.ts";
 
 const GREETING_MS = 60_000;
 const PROBLEMS = [
@@ -203,11 +204,11 @@ export class Replicator implements AsyncDisposable {
 
   /** Ends the copy of a VM's changes that a crash has interrupted. */
   async recoverStaging(vm: string): Promise<void> {
-    const { work, runs } = this.site;
+    const { work, queue } = this.site;
     await work.onStorage(
       vm,
       "end the replication cycle of",
-      async () => runs.has(vm) || await endStaging(this.site, vm),
+      async () => queue.has(vm, ...COPIES) || await endStaging(this.site, vm),
     );
   }
 

@@ -15,6 +15,7 @@ import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts"
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { StoredJob } from "../schema/job.ts";
 import { expired, isAtLimit, snapshotsOf } from "./retention.ts";
+import type { VmQueue } from "../../../vm/queue/queue.ts";
 
 /** VMs at a time on one host. Merges load the storage. */
 const PARALLEL = 2;
@@ -27,8 +28,7 @@ export interface SnapshotScheduleOptions {
   readonly snapshots: Pick<SnapshotUseCases, "take" | "delete">;
   /** The present definition of a VM of this host. */
   readonly definitionOf: (vm: string) => Promise<string>;
-  /** What keeps a VM from getting a snapshot for now: "it is being backed up". */
-  readonly whyBusy: (vm: string) => string | undefined;
+  readonly queue: Pick<VmQueue, "blockerOf">;
   /** Carries work out as an operation that people can see. */
   readonly track: (
     op: "SnapshotCreate" | "SnapshotDelete",
@@ -105,7 +105,7 @@ export class SnapshotSchedule {
     const faults = new Map<string, Fault>();
     for (const { key, vm, job, due, stage } of this.#plans.values()) {
       if (due === undefined || !isLate(now - due, () => now >= nextRun(job, due))) continue;
-      const why = this.#o.whyBusy(vm) ?? (stage === "running" ? "it is still running" : undefined);
+      const why = stage === "running" ? "it is still running" : this.#blockerOf(vm)?.activity;
       const reason = msg`the snapshot of job "${job.name}" was due at ${safe(timeText(due))}${
         why ? msg`; ${why}` : ""
       }`;
@@ -121,7 +121,7 @@ export class SnapshotSchedule {
 
   /** Returns when to look again, or undefined if the VM is busy and the run still due. */
   async #attempt(plan: PlanState): Promise<number | undefined> {
-    const { clock, whyBusy, definitionOf, slowMs = SLOW_MS } = this.#o;
+    const { clock, definitionOf, slowMs = SLOW_MS } = this.#o;
     const due = await this.#refreshDue(plan);
     if (due > clock() && !plan.mustPrune) return Math.min(due, clock() + RETRY_MS);
     return await this.#vms.run(plan.vm, async () => {
@@ -129,7 +129,7 @@ export class SnapshotSchedule {
       try {
         const hasRun = await this.#slots.run(async () => {
           // The VM or the job may have gone while it waited.
-          if (this.#plans.get(plan.key) !== plan || whyBusy(plan.vm)) return false;
+          if (this.#plans.get(plan.key) !== plan || this.#blockerOf(plan.vm)) return false;
           plan.stage = "running";
           if (due <= clock()) {
             if (isAtLimit(await definitionOf(plan.vm))) await this.#prune(plan, clock());
@@ -149,6 +149,10 @@ export class SnapshotSchedule {
       plan.mustPrune = false;
       return Math.min(await this.#refreshDue(plan), clock() + RETRY_MS);
     });
+  }
+
+  #blockerOf(vm: string): ReturnType<VmQueue["blockerOf"]> {
+    return this.#o.queue.blockerOf(vm, { kind: "snapshot", origin: "schedule" });
   }
 
   async #refreshDue(plan: PlanState): Promise<number> {

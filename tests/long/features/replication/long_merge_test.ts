@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** A merge starts over whenever it gives way, so work that keeps coming must not keep interrupting it. */
+/** A merge starts over when it is interrupted, so no schedule may interrupt it. */
 import assert from "node:assert/strict";
 import { awaitedLater } from "../../../../lib/std/background.ts";
 import { delay } from "../../../../lib/std/delay.ts";
@@ -31,23 +31,22 @@ Deno.test("a merge that outlasts the interval of scheduled work ends", async (t)
     await vm.check();
   };
 
-  await step("a backup job interrupts it once, and then waits", async () => {
+  await step("a backup job waits for it, also after a request has interrupted it", async () => {
     await desk.must("virtx backup job set yearly --vm db --schedule '0 0 29 2 *'");
     await startWithLargeOverlay();
     const deleting = desk.sh("virtx snapshot delete db a --yes");
     await slowDownMerge();
-    const firstRun = awaitedLater(desk.must("virtx backup job run yearly --wait"));
+    await desk.must("virtx vm update db --description interrupts");
     const { stdout, stderr } = await deleting;
     assert.match(stdout + stderr, /merged later: another operation has priority/);
     await slowDownMerge();
-    await firstRun;
 
-    const secondRun = awaitedLater(desk.must("virtx backup job run yearly --wait"));
-    await desk.shows("virtx operation list --vm db --state running -o json", /"schedule"/);
+    const run = awaitedLater(desk.must("virtx backup job run yearly --wait"));
+    await desk.shows("virtx vm get db", /waiting for a merge of snapshots/);
     await delay(3_000);
     await assertSameMerge();
     await desk.must(`${blockJob} --bandwidth 0`);
-    await secondRun;
+    await run;
     await assertMerged();
   });
 

@@ -22,8 +22,8 @@ function scene(settings: Partial<SimulatedGuest> = {}) {
   const thaws = new Thaws({
     hypervisor,
     owed,
-    work: { exclusively: (_uuid, _verb, task) => task() },
-    locks: { isLocked: () => lock.isHeld },
+    work: { exclusively: (_uuid, _verb, task) => task({} as never) },
+    queue: { isLocked: () => lock.isHeld },
     timers,
     health,
     log,

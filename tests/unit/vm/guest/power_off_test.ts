@@ -12,6 +12,8 @@ import { eventually } from "../../../support/monitored_host.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 import { VmHost } from "../../../support/vm_host.ts";
+import { VmQueue } from "../../../../lib/vm/queue/queue.ts";
+import { systemTimers } from "../../../../lib/std/timers.ts";
 
 const VM = "web1";
 const requireAnswers = () => {};
@@ -20,6 +22,7 @@ const never = () => new Promise<never>(() => {});
 /** Power-offs of a guest that runs, for a libvirt that answers at once; and what was done. */
 function powerOffs(otherwise: Partial<PowerOffsOptions> = {}) {
   const done: string[] = [];
+  const queue = new VmQueue({ timers: systemTimers });
   const offs = new PowerOffs({
     hypervisor: {
       requireAnswers,
@@ -29,7 +32,7 @@ function powerOffs(otherwise: Partial<PowerOffsOptions> = {}) {
     monitor: { refresh: () => Promise.resolve(undefined) },
     nameOf: (vm) => vm,
     isLeaving: () => false,
-    cutOff: () => void done.push("cut off"),
+    queue: { hold: (...args) => queue.hold(...args), cutOff: () => void done.push("cut off") },
     record: (_vm, _ts, failure) => Promise.resolve(void done.push(`record ${failure}`)),
     clock: systemClock,
     log: silentLogger,
@@ -40,7 +43,7 @@ function powerOffs(otherwise: Partial<PowerOffsOptions> = {}) {
   };
   const run = (graceful = false, runstate: Runstate = Runstate.running) =>
     offs.run(VM, { graceful, runstate, check });
-  return { offs, done, run };
+  return { queue, done, run };
 }
 
 Deno.test("a power-off cuts off what else is done, ends the guest, and is recorded", async () => {
@@ -71,7 +74,7 @@ Deno.test("a guest that may go on at another host is not powered off", async () 
 Deno.test("a second request for a power-off waits for the first one, except by force while that one is graceful", async () => {
   const graceful = Promise.withResolvers<void>();
   const destroyed: boolean[] = [];
-  const { offs, run } = powerOffs({
+  const { queue, run } = powerOffs({
     hypervisor: {
       requireAnswers,
       state: () => Promise.resolve({ state: DomainState.running, reason: 1 }),
@@ -84,9 +87,9 @@ Deno.test("a second request for a power-off waits for the first one, except by f
   const gentle = [run(true), run(true)];
   await run(false);
   assert.deepEqual(destroyed, [true, false]);
-  assert.ok(!offs.isUnderWay(VM));
   graceful.resolve();
   await Promise.all(gentle);
+  assert.ok(!queue.has(VM, "kill"));
   assert.deepEqual(destroyed, [true, false]);
 });
 

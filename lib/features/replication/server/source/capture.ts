@@ -50,7 +50,7 @@ const VERB = "replicate";
 /** Up to this much is staged under the VM's lock, so that other operations wait instead of being refused. */
 const SMALL_CHANGE_BYTES = 256 << 20;
 /** How long a migration waits for a larger copy before it ends that. */
-const GIVE_WAY_MS = 60_000;
+const MIGRATION_DEADLINE_MS = 60_000;
 const TABLE_WINDOW_BYTES = 4 * 2 ** 30;
 /** The unit of st_blocks. */
 const BLOCK_BYTES = 512;
@@ -117,8 +117,9 @@ export function whileLocked<T>(
   { work }: Site,
   { vm, signal, isScheduled }: Pick<CaptureRequest, "vm" | "signal" | "isScheduled">,
   task: () => Promise<T>,
+  kind: "change" | "capture" = "change",
 ): Promise<T> {
-  return work.onStorage(vm, VERB, task, { signal, isDeferrable: isScheduled });
+  return work.onStorage(vm, VERB, task, { kind, signal, origin: isScheduled ? "schedule" : undefined });
 }
 
 /** Runs a task under the VM's lock, if this host may read its disks and they are still these. */
@@ -127,10 +128,9 @@ export async function whileReadable<T>(
   request: Pick<CaptureRequest, "vm" | "disks" | "signal" | "isScheduled">,
   task: (readable: ReadableVm) => Promise<T>,
 ): Promise<T> {
-  const { vms, runs, holders } = site;
+  const { vms, holders } = site;
   const { vm, disks } = request;
   return await whileLocked(site, request, async () => {
-    runs.requireNone(vm, vms.what(vm, VERB));
     const { runstate } = await vms.require(vm, VERB, [Runstate.running, Runstate.paused, ...OFF]);
     const run = await guestRun(site, vm);
     await (run === undefined ? holders.requireIdle(vm, VERB, DRY_RUN) : holders.require(vm, VERB, DRY_RUN));
@@ -139,7 +139,7 @@ export async function whileReadable<T>(
     }
     await endStaging(site, vm);
     return await task({ runstate, run, epoch: run ?? await stampOf(site, disks) });
-  });
+  }, "capture");
 }
 
 export async function capture(site: Site, request: CaptureRequest): Promise<Capture> {
@@ -313,7 +313,7 @@ class Capturing {
 
   async #stage(changedBytes: number): Promise<{ readonly result: Capture | Promise<Capture> }> {
     const site = this.#site;
-    const { runs, locks, vms, fault } = site;
+    const { work, queue, vms, fault } = site;
     const { vm, disks, held, signal } = this.#request;
     const staged: StagedDisk[] = [];
     for (const disk of disks) {
@@ -330,21 +330,22 @@ class Capturing {
     const copied = await beginStaging(site, vm, staged, this.#id);
     const instant = await this.#instant(at);
     await fault?.("replication.staging");
-    if (changedBytes <= SMALL_CHANGE_BYTES || runs.has(vm)) {
+    if (changedBytes <= SMALL_CHANGE_BYTES) {
       await copied(signal);
       return { result: await this.#fromStages(staged, instant) };
     }
     ending.move();
-    const copy = async (stopped: AbortSignal): Promise<void> => {
+    const copy = async (): Promise<void> => {
+      const origin = this.#request.isScheduled ? "schedule" : undefined;
+      using staging = work.hold(vm, VERB, { kind: "staging", origin, deadlineMs: MIGRATION_DEADLINE_MS });
       try {
-        await copied(AbortSignal.any([signal, stopped]));
+        await copied(AbortSignal.any([signal, staging.signal]));
       } finally {
-        await locks.run(vm, () => endStaging(site, vm));
+        await queue.locked(vm, () => endStaging(site, vm));
         await vms.refresh(vm);
       }
     };
-    const running = runs.run(vm, GIVE_WAY_MS, copy, "replicated");
-    return { result: awaitedLater(running.then(() => this.#fromStages(staged, instant))) };
+    return { result: awaitedLater(copy().then(() => this.#fromStages(staged, instant))) };
   }
 
   async #fromStages(

@@ -77,10 +77,12 @@ export class Handovers {
     options: Options,
     control: WorkflowControl,
   ): Promise<void> {
-    const { useCases, vms, runs, owed } = this.#site;
+    const { useCases, vms, work, queue, owed } = this.#site;
     const senders = this.#senders;
     vms.find(vm, VERB);
-    runs.requireNone(vm, vms.what(vm, VERB));
+    work.requireFree(vm, "capture", vms.what(vm, VERB));
+    // A scheduled backup must not begin between its cycles.
+    using _place = queue.reserve(vm, { kind: "capture", origin: "user" }, { keep: true });
     const { effects, guest } = await this.#explained(vm, async () => {
       await this.#checkModes(vm, options);
       senders.interrupt(vm);

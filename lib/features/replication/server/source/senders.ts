@@ -3,7 +3,6 @@ import { logFailure } from "../../../../diagnostics/defect.ts";
 import { errorDetail, VirtxError } from "../../../../model/error.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
-import { KeyedMutex } from "../../../../std/mutex.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
 import {
@@ -73,8 +72,6 @@ export interface SyncOptions {
 export class Senders {
   readonly #site: Site;
   readonly #remotes: Remotes;
-  /** One cycle, or one change of role, at a time for each VM. */
-  readonly #locks = new KeyedMutex();
   readonly #states = new Map<string, Sending>();
   /** The VM whose scheduled cycle verifies. One at a time does, since that reads whole disks. */
   #verifier: string | undefined;
@@ -111,12 +108,12 @@ export class Senders {
   }
 
   isBusy(vm: string): boolean {
-    return this.#locks.isLocked(vm);
+    return this.#site.queue.has(vm, "replication");
   }
 
   /** Runs a task while the VM has no cycle. virtxd waits for it before it stops. */
   exclusively<T>(vm: string, task: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    return this.#site.work.awaited(this.#locks.run(vm, task, { signal }));
+    return this.#site.work.queued(vm, "replicate", { kind: "replication", signal }, () => task());
   }
 
   /** Ends a scheduled cycle, and makes the next one due. What it has sent is not sent again. */
@@ -141,7 +138,15 @@ export class Senders {
       const stop = state.scheduled = new AbortController();
       const verify = vm === verifier ? "resume" : undefined;
       if (verify) this.#verifier = vm;
-      const cycle = this.exclusively(vm, () => this.#cycle(vm, stop.signal, { verify })).finally(() => {
+      const cycle = this.#site.work.queued(
+        vm,
+        "replicate",
+        { kind: "replication", origin: "schedule" },
+        ({ signal }) => {
+          signal.addEventListener("abort", () => stop.abort(signal.reason));
+          return this.#cycle(vm, stop.signal, { verify });
+        },
+      ).finally(() => {
         if (verify) this.#verifier = undefined;
       });
       // The state has the failure, and the log got it when it was new.
