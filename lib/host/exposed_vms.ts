@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Applies `exposuresOf` to the VMs of this host, with the XML and the QEMU that their guests really have. */
 import type { Health } from "../diagnostics/health.ts";
-import { type DiskJob, type Exposure, exposuresOf } from "../domain_xml/checks/exposure.ts";
+import { type DiskJob, type Exposure, exposuresOf, streamExposures } from "../domain_xml/checks/exposure.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { guestQemuVersion } from "../libvirt/running_qemu.ts";
@@ -9,7 +9,10 @@ import { VirtxError } from "../model/error.ts";
 import { joined, mention, type Message, msg, safe } from "../model/message.ts";
 import type { HostMonitor } from "./monitor.ts";
 
-type Engines = Pick<Hypervisor, "driver" | "hypervisorVersion" | "liveXml" | "qemuStarted">;
+type Engines = Pick<
+  Hypervisor,
+  "driver" | "hypervisorVersion" | "libvirtVersion" | "liveXml" | "qemuStarted"
+>;
 
 interface Domain {
   readonly uuid: string;
@@ -42,7 +45,8 @@ export async function exposuresOfVm(
   const guest = live === undefined
     ? undefined
     : { xml: live, qemuVersion: await guestQemuVersion(live) ?? installed };
-  return exposuresOf({ xml, qemuVersion: installed }, guest, job);
+  const exposures = exposuresOf({ xml, qemuVersion: installed }, guest, job);
+  return job ? exposures : [...exposures, ...streamExposures(xml, guest, hypervisor.libvirtVersion)];
 }
 
 /** The warning for a job that can hang or crash a guest. It never keeps the job from running. */

@@ -21,6 +21,7 @@ export interface FiguresOptions {
   /** Is told which domains do not respond. */
   readonly calls: DomainCalls;
   readonly ends: ForcedEnds;
+  readonly mayReadDisks: (uuid: string) => boolean;
   /** After this time, an unanswered call counts as stuck. */
   readonly patienceMs: number;
   readonly log: Logger;
@@ -90,7 +91,7 @@ export class Figures {
   async #sample(connection: Connection, activeOnly: boolean): Promise<DomainStats[]> {
     this.#underWay++;
     try {
-      return await this.#take(connection, { activeOnly });
+      return await this.#take(connection, { activeOnly, mayReadDisks: this.#o.mayReadDisks });
     } finally {
       this.#underWay--;
     }

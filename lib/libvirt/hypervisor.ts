@@ -176,7 +176,8 @@ export class Hypervisor implements AsyncDisposable {
     this.#calls = calls;
     this.#scheduler = scheduler;
     this.#ends = ends;
-    this.#figures = new Figures({ scheduler, link, calls, ends, patienceMs, log, health });
+    const mayReadDisks = (uuid: string): boolean => this.mirrors.mayReadStatistics(uuid);
+    this.#figures = new Figures({ scheduler, link, calls, ends, mayReadDisks, patienceMs, log, health });
     this.#consoles = new Consoles({ runtime, open: () => link.open(), timeoutMs: timeoutsMs.change });
     this.#pools = new PoolDirectories(scheduler);
     this.schema = new HostSchema(() => this.libvirtVersion, log);
@@ -653,6 +654,7 @@ export class Hypervisor implements AsyncDisposable {
       this.#figures.noteStop();
       this.#calls.noteStop(event.uuid);
       this.agents.noteStop(event.uuid);
+      this.mirrors.noteStop(event.uuid);
     }
     this.events.push(event);
   }

@@ -43,6 +43,8 @@ export class Mirrors {
   readonly #scheduler: Scheduler;
   /** By VM. No pull may begin between the check for pulls and the return of the statistics. */
   readonly #pulls = new KeyedMutex();
+  /** The VMs whose QEMU can crash if its disk statistics are read now. */
+  readonly #fragile = new Set<string>();
 
   constructor(scheduler: Scheduler) {
     this.#scheduler = scheduler;
@@ -95,7 +97,7 @@ export class Mirrors {
       this.#scheduler.change("fill a disk of", uuid, async (domain) => {
         const type = await jobType(domain, disk);
         if (type !== undefined && type !== PULL_JOB) return;
-        await blockStatistics(domain);
+        if (await blockStatistics(domain)) this.#fragile.add(uuid);
         await domain.call((libvirt, d) =>
           type === PULL_JOB
             ? libvirt.virDomainBlockJobSetSpeed(d, name, speed, 0)
@@ -118,8 +120,20 @@ export class Mirrors {
   async afterPull(uuid: string): Promise<void> {
     await this.#pulls.run(uuid, () =>
       this.#scheduler.change("fill a disk of", uuid, async (domain) => {
-        if (!await hasJob(domain, [PULL_JOB])) await unblockStatistics(domain);
+        if (await hasJob(domain, [PULL_JOB])) return;
+        this.#fragile.delete(uuid);
+        await unblockStatistics(domain);
       }));
+  }
+
+  /** False while a {@link pull} runs on a QEMU that the query can crash. */
+  mayReadStatistics(uuid: string): boolean {
+    return !this.#fragile.has(uuid);
+  }
+
+  /** Call it when a guest has ended, since its jobs have ended too. */
+  noteStop(uuid: string): void {
+    this.#fragile.delete(uuid);
   }
 
   /** virDomainBlockJobSetSpeed. 0 MiB/s is unlimited. */

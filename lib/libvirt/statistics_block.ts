@@ -6,6 +6,8 @@
  * command for any program that reads disk statistics, and no API holds those programs off. But it first sends
  * `query-blockstats`, and gives up if a name occurs twice in the answer. So for the time of the pull, QEMU
  * gets an unused drive without data whose ID and node have the same name. It stays if virtxd dies.
+ *
+ * libvirt 12.8 accepts the duplicate. There, only virtxd itself holds back, and the VM counts as exposed.
  */
 import * as z from "zod";
 import { disksIn, targetOf } from "../domain_xml/devices/disks.ts";
@@ -27,12 +29,14 @@ const Drives = z.array(z.object({
   inserted: z.object({ image: z.object({ "virtual-size": z.number() }) }).optional(),
 }));
 
-/** Does nothing if they are blocked already, or if the guest's QEMU lacks the defect. */
-export async function blockStatistics(domain: Domain): Promise<void> {
-  if (!await mayHaveDefect(domain) || await isBlocked(domain)) return;
+/** Returns false, and does nothing, if the guest's QEMU lacks the defect. */
+export async function blockStatistics(domain: Domain): Promise<boolean> {
+  if (!await mayHaveDefect(domain)) return false;
+  if (await isBlocked(domain)) return true;
   const drive = `if=none,id=${DRIVE},node-name=${NODE},driver=null-co,readonly=on`;
   const answer = await humanCommand(domain, `drive_add 0 ${drive}`);
   if (!await isBlocked(domain)) throw new VirtxError("refused", `QEMU refuses drive_add: ${answer}`);
+  return true;
 }
 
 export async function unblockStatistics(domain: Domain): Promise<void> {

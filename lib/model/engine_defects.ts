@@ -94,7 +94,9 @@ const DEFECTS = {
       "can cause that.",
     handling: "On these versions, virtxd keeps libvirt from reading the guest's disk statistics for any " +
       "program until the copy has ended. They are missing meanwhile, and libvirt logs a duplicate key " +
-      "`virtxd-copies-a-disk` for each attempt. That takes QMP commands, so libvirt calls the guest tainted.",
+      "`virtxd-copies-a-disk` for each attempt. That takes QMP commands, so libvirt calls the guest tainted. " +
+      "This works up to libvirt 11.3, but not in 12.8. On a libvirt after 11.3, virtxd only stops its own " +
+      "queries, and the VM has the problem `vm_exposed` until the copy has ended.",
     references: ["issue 3149", "fixed by 9dbfd4e28d"],
   },
   qemu_throttled_job: {

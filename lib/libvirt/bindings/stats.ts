@@ -101,6 +101,13 @@ const PARAMS_OFFSET = 8, COUNT_OFFSET = 16;
 /** Calls a function of libvirt that allocates an array of records, and returns their number. */
 type RecordsCall = (connection: Deno.PointerObject, records: BigUint64Array) => Promise<number>;
 
+export interface StatsOptions {
+  readonly quiet?: boolean;
+  readonly activeOnly?: boolean;
+  /** The other domains are returned without disks. */
+  readonly mayReadDisks?: (uuid: string) => boolean;
+}
+
 /**
  * virConnectGetAllDomainStats, and virDomainListGetStats for the disks of each domain that runs. With NOWAIT,
  * a domain whose QEMU is busy or stuck has fewer figures, instead of delaying the others. But if a QEMU is
@@ -116,7 +123,7 @@ type RecordsCall = (connection: Deno.PointerObject, records: BigUint64Array) => 
  */
 export async function allDomainStats(
   connection: Connection,
-  { quiet = false, activeOnly = false }: { readonly quiet?: boolean; readonly activeOnly?: boolean } = {},
+  { quiet = false, activeOnly = false, mayReadDisks = () => true }: StatsOptions = {},
 ): Promise<DomainStats[]> {
   const { libvirt } = connection;
   const groups = quiet ? QUIET_GROUPS : GROUPS;
@@ -133,6 +140,7 @@ export async function allDomainStats(
         const info = await domainInfo(connection, domain).catch(ignoring("refused", "not_found"));
         return { ...stats, cpuTimeNs: info?.cpuTimeNs };
       }
+      if (!mayReadDisks(stats.uuid)) return stats;
       return { ...stats, ...await disksOf(connection, domain, figures) };
     },
   );
