@@ -117,8 +117,8 @@ Deno.test("a guest whose disk is being filled is exposed if its libvirt ignores 
     bandwidth: 0,
   };
   const streaming = withStreams(plain, { streams: [stream] });
-  const defects = (xml, qemu, libvirt) =>
-    streamExposures(xml, qemu && on(qemu, xml), versionNumber(libvirt)).map(({ defect }) => defect);
+  const defects = (xml: string, qemu: string | undefined, libvirt: string) =>
+    streamExposures(xml, qemu ? on(qemu, xml) : undefined, versionNumber(libvirt)).map((one) => one.defect);
   assert.deepEqual(defects(streaming, "10.2.1", "12.0"), ["qemu_stream_query"]);
   assert.deepEqual(defects(streaming, "10.0.2", "11.3"), []);
   assert.deepEqual(defects(streaming, "10.2.2", "12.0"), []);
