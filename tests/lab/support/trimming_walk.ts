@@ -15,6 +15,8 @@ const MONITOR = `exec 3<> <(:)
   for ((n = 0; n < 100000; n++)); do echo 'domstats --block --list-active'; read -t 0.02 -u 3; done |
     virsh -q | grep --line-buffered '^Domain' > /tmp/monitor.out`;
 
+const GROWN_SCSI_DISKS = 2;
+
 async function startMonitor({ host }: CliHost): Promise<void> {
   await host.startDaemon("monitor", ["/bin/bash", "-c", MONITOR]);
 }
@@ -102,6 +104,7 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
       const file = `restless-${at}.qcow2`;
       await job(`a move on ${bus}`, `virtx vm move-disk restless /vms/ds/${file} ${LOCAL_POOL}/${file}`);
     }
+    await step("no request has failed so far", async () => void await trimmedDisks(guest));
     const growth = BUSES.map((_, at) => `--disk ${LOCAL_POOL}/restless-${at}.qcow2,size=1200MiB`);
     await job("growth", `virtx vm update restless ${growth.slice(0, 3).join(" ")}`);
     await job(
@@ -113,6 +116,7 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
 
   await step("the guest has trimmed on every bus on which this QEMU can bear it", async () => {
     const { engines: [qemu] } = JSON.parse((await one.sh("virtxd doctor -o json")).stdout);
-    assert.equal(await trimmedDisks(guest), qemu.defects.includes("qemu_ata_trim_deadlock") ? 3 : 5);
+    const trimmed = await trimmedDisks(guest, isShort ? 0 : GROWN_SCSI_DISKS);
+    assert.equal(trimmed, qemu.defects.includes("qemu_ata_trim_deadlock") ? 3 : 5);
   });
 }
