@@ -3,10 +3,10 @@
  * MIXED VERSIONS. Hosts up to 0.6 send no codes with their messages, so here, and nowhere else, the meaning
  * is read from the words. The patterns describe released texts, and never follow a later rewording.
  */
-import type { MessageCode, SuggestedFlag } from "./message_codes.ts";
-import { quotedIn } from "./remedies/quoted_text.ts";
+import { quotedIn } from "./quoted_text.ts";
 
-const WORDINGS: { readonly [Code in MessageCode]?: RegExp } = {
+/** By the codes of message_codes.ts. */
+const WORDINGS: Readonly<Record<string, RegExp>> = {
   cannot_start: /^it (cannot|can never) start here/g,
   memory_shortage: /not enough memory: |its memory is overcommitted by |it has not reported its memory yet/g,
   memory_not_resumed: /booted without its memory/g,
@@ -17,14 +17,10 @@ const WORDINGS: { readonly [Code in MessageCode]?: RegExp } = {
 };
 
 /** Whether a text has an older host's words for a code. Names in quotes do not count. */
-export function olderTextSays(text: string, code: MessageCode | SuggestedFlag): boolean {
-  const wording = isFlag(code) ? new RegExp(`(?<![^\\s(])${code}(?![a-z-])`, "g") : WORDINGS[code];
+export function olderTextSays(text: string, code: string): boolean {
+  const wording = code.startsWith("--") ? new RegExp(`(?<![^\\s(])${code}(?![a-z-])`, "g") : WORDINGS[code];
   if (wording === undefined) return false;
   return Array.from(text.matchAll(wording)).some(({ index }) => !quotedIn(text)(index, 1));
-}
-
-function isFlag(code: string): code is SuggestedFlag {
-  return code.startsWith("--");
 }
 
 export function olderHeading(text: string): string {

@@ -5,7 +5,7 @@
 export const OLDER_HOSTS: readonly string[] = [
   "lib/model/older_texts.ts",
   "lib/model/remedies/prose_commands.ts",
-  "lib/model/remedies/quoted_text.ts",
+  "lib/model/quoted_text.ts",
   "lib/api/privacy/undeclared_terms.ts",
 ];
 

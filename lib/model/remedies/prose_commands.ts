@@ -3,7 +3,7 @@
 import { Message, type MessageCommand, type MessageLike } from "../message.ts";
 import { REMEDY_ACTIONS } from "./actions.ts";
 import { PROSE } from "../operand.ts";
-import { quotedIn } from "./quoted_text.ts";
+import { quotedIn } from "../quoted_text.ts";
 
 const COMMAND_NAMES = Object.keys(REMEDY_ACTIONS).map((action) => action.replace(/ --.*/, ""))
   .sort((a, b) => b.length - a.length);

@@ -21,7 +21,7 @@ import { Advice } from "../parts/advice.tsx";
 import { flags } from "../parts/flags.ts";
 import { isLasting } from "../live/refusals.ts";
 import { hasCode } from "../../model/message_codes.ts";
-import { recalled } from "../remedies/recalled.ts";
+import { recalled } from "../live/recalled.ts";
 
 /** For VMs on more hosts, the host that serves the page answers for all. */
 const HOSTS_ASKED_MAX = 16;

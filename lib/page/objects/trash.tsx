@@ -25,7 +25,7 @@ import { OFF } from "../../model/cluster/desired_state.ts";
 import { Runstate } from "../../model/enums.ts";
 import { carryOut } from "../live/changes.ts";
 import type { VmRow } from "../live/messages.ts";
-import { recalled } from "../remedies/recalled.ts";
+import { recalled } from "../live/recalled.ts";
 import { olderDeniedNics } from "../../model/older_texts.ts";
 
 export function Trash(): JSX.Element {

@@ -22,7 +22,7 @@ import { capitalised, progressText } from "./states.tsx";
 import { advised } from "./advice.tsx";
 import { isLasting } from "../live/refusals.ts";
 import { hasCode, type SuggestedFlag } from "../../model/message_codes.ts";
-import { recalled } from "../remedies/recalled.ts";
+import { recalled } from "../live/recalled.ts";
 
 /** The pause in typing before a dry run. An administrator's dry runs are audited. */
 const PAUSE_MS = 700;

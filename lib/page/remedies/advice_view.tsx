@@ -11,7 +11,7 @@ import {
 import { withProseCommands } from "../../model/remedies/prose_commands.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { FIELDS_CAPABILITY, Message, type MessageLike } from "../../model/message.ts";
-import { recalled } from "./recalled.ts";
+import { recalled } from "../live/recalled.ts";
 import { place } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { tabsOf } from "../objects/tabs.tsx";

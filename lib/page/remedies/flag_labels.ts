@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** A message names a flag of the request that it answers. The web UI names the field of that form instead. */
-import { quotedIn } from "../../model/remedies/quoted_text.ts";
+import { quotedIn } from "../../model/quoted_text.ts";
 
 /** The beginning of the field's label, and for a flag with several meanings, how to tell the message. */
 type FlagLabel = readonly [flag: string, label: string, message?: RegExp];

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Message, msg, parseFields } from "../../model/message.ts";
-import { receivedMessages } from "../live/received_messages.ts";
+import { receivedMessages } from "./received_messages.ts";
 
 /** The advice in the page's own texts. The first screen has them as plain strings, to stay small. */
 const OWN = [msg`(see [virtx ca status])`];
