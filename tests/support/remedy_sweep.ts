@@ -31,6 +31,7 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "it continues the command before it": /^--max-restarts X.*/g,
   "they are for a Proxmox node": /--(getsize|printf|onboot)/g,
   "they are for a guest": /dracut --force --no-hostonly/g,
+  "they end a mail": /(?<=To pause a reminder, run )virtx problem mute|(?<=For each VM, see )virtx report/g,
   "they answer requests that no form makes": /--(fold|writer|pair)\b/g,
 };
 

@@ -17,7 +17,7 @@ async function mails(scene: Scene, seconds: number) {
   const before = scene.batches.length;
   await scene.pass(seconds);
   return scene.batches.slice(before).map((batch) =>
-    mailText(batch, "").split("\n").filter((line) => !/^(  (Since|Until|Hosts|Remedy)|Sent|$)/.test(line))
+    mailText(batch, "").split("\n").filter((line) => !/^( +(Since|Until|Hosts|Remedy)|Sent|$)/.test(line))
   );
 }
 
