@@ -92,6 +92,20 @@ Deno.test("a host with libvirt's real modular daemons and the .rpm's Serf", asyn
     assert.match(await sh(modular, "virsh list"), /paused/);
   });
 
+  await t.step("starts a VM on a libvirt network after each restart of virtnetworkd", async () => {
+    await sh(
+      modular,
+      `echo '<network><name>lan</name></network>' | virsh net-define /dev/stdin
+      virsh net-start lan
+      virtx vm create --name web2 --host virt1 --memory 64MiB --disk size=8MiB --net network=lan --start
+      for round in 1 2 3; do
+        virtx vm kill web2 --yes
+        systemctl restart virtnetworkd
+        virtx vm start web2
+      done`,
+    );
+  });
+
   await t.step("refuses a host that was removed", async () => {
     const connect = `virsh --connect qemu+tls://${modular.address}/system list`;
     await sh(monolithic, connect);

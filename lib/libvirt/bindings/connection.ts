@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { VirtxError } from "../../model/error.ts";
 import { Mutex } from "../../std/mutex.ts";
-import { libvirtAway, libvirtFailure, takeConnectionError } from "./error.ts";
+import { isClosedSocket, libvirtAway, libvirtFailure, takeConnectionError } from "./error.ts";
 import type { Libvirt } from "./ffi.ts";
 import { cString } from "./memory.ts";
 import type { Runtime } from "./runtime.ts";
@@ -30,6 +30,7 @@ export class Connection implements AsyncDisposable {
   /** Whether there are other references to it. */
   readonly #shared: boolean;
   #retired: VirtxError | undefined;
+  #isStale = false;
 
   private constructor(runtime: Runtime, pointer: Deno.PointerObject, lock: Mutex, shared: boolean) {
     this.libvirt = runtime.libvirt;
@@ -70,6 +71,14 @@ export class Connection implements AsyncDisposable {
   /** False once the connection is lost or retired. It can then only be closed. */
   get usable(): boolean {
     return this.#retired === undefined;
+  }
+
+  /**
+   * Whether it has lost one of libvirt's modular daemons. virtqemud opens a connection to virtnetworkd and
+   * the others for each client, and never reopens it. So after a restart of theirs, only a new client helps.
+   */
+  get isStale(): boolean {
+    return this.#isStale;
   }
 
   /** @throws the error that was passed to {@link retire}, if any */
@@ -148,7 +157,10 @@ export class Connection implements AsyncDisposable {
     const result = await call(this.#pointer);
     if (!failed(result)) return result;
     const reason = takeConnectionError(this.libvirt, this.#pointer);
-    if (await this.libvirt.virConnectIsAlive(this.#pointer) === 1) throw libvirtFailure(reason);
+    if (await this.libvirt.virConnectIsAlive(this.#pointer) === 1) {
+      if (isClosedSocket(reason)) this.#isStale = true;
+      throw libvirtFailure(reason);
+    }
     const lost = libvirtAway(`The connection to libvirt is lost: ${reason.message}`, reason);
     this.retire(lost);
     throw lost;

@@ -23,6 +23,9 @@ export const ErrorCode = {
   agentCommandTimeout: 112,
 } as const;
 
+/** virErrorDomain: the part of libvirt that reports an error. */
+export const ErrorDomain = { rpc: 7 } as const;
+
 /** virDomainState */
 export const DomainState = {
   none: 0,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type LibvirtReason, VirtxError } from "../../model/error.ts";
 import type { MessageLike } from "../../model/message.ts";
-import { ErrorCode } from "./constants.ts";
+import { ErrorCode, ErrorDomain } from "./constants.ts";
 import type { Libvirt } from "./ffi.ts";
 import { borrowString } from "./memory.ts";
 
@@ -48,6 +48,11 @@ export function takeConnectionError(libvirt: Libvirt, connection: Deno.PointerOb
 /** Converts an error of libvirt. The message is libvirt's own; callers add what the call was about. */
 export function libvirtFailure(reason: LibvirtReason): VirtxError {
   return new VirtxError(codeOf(reason.code), reason.message, { libvirt: reason });
+}
+
+/** Whether libvirt has tried to use a connection of its own that is closed. */
+export function isClosedSocket({ code, domain }: LibvirtReason): boolean {
+  return code === ErrorCode.internalError && domain === ErrorDomain.rpc;
 }
 
 /** The error that libvirt is not available at the moment. */

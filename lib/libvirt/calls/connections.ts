@@ -18,6 +18,8 @@ export class Connections implements AsyncDisposable {
   readonly #trims = new Job(() => this.trim(), { pauseMs: () => TRIM_MS }).runIn(TRIM_MS);
   #closing: Promise<void> = Promise.resolve();
   #closed = false;
+  /** The connections that were opened since the last stale one was found. Older ones may be stale too. */
+  #fresh = new WeakSet<Connection>();
 
   constructor(open: () => Promise<Connection>) {
     this.#open = open;
@@ -31,12 +33,20 @@ export class Connections implements AsyncDisposable {
     if (this.#closed) throw libvirtAway("virtxd is stopping");
     const idle = this.#idle.pop();
     this.#unneeded = Math.min(this.#unneeded, this.#idle.length);
-    return idle ?? await this.#open();
+    if (idle !== undefined) return idle;
+    const opened = await this.#open();
+    this.#fresh.add(opened);
+    return opened;
   }
 
   /** Takes a connection back, and keeps or closes it. */
   async give(connection: Connection): Promise<void> {
-    if (connection.usable && !this.#closed && this.#idle.length < KEPT) this.#idle.push(connection);
+    if (connection.isStale) {
+      this.#fresh = new WeakSet();
+      this.reset();
+    }
+    const isReusable = connection.usable && this.#fresh.has(connection);
+    if (isReusable && !this.#closed && this.#idle.length < KEPT) this.#idle.push(connection);
     else await connection.close();
   }
 

@@ -133,9 +133,19 @@ export class Scheduler implements AsyncDisposable {
     return this.#lanes.changes.stuck;
   }
 
-  /** Runs a task that does not need the QEMU of any domain. */
-  ask<T>(what: string, task: (connection: Connection) => Promise<T>): Promise<T> {
-    return this.use("queries", what, task);
+  /**
+   * Runs a task that does not need the QEMU of any domain. It is repeated on a new connection if the first
+   * turns out to be stale, whatever the task has made of the error.
+   */
+  async ask<T>(what: string, task: (connection: Connection) => Promise<T>): Promise<T> {
+    let used: Connection | undefined;
+    try {
+      const result = await this.use("queries", what, (connection) => task(used = connection));
+      if (!used?.isStale) return result;
+    } catch (error) {
+      if (!used?.isStale) throw error;
+    }
+    return await this.use("queries", what, task);
   }
 
   /** Runs a task in the lane of this name. */

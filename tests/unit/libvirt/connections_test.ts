@@ -27,3 +27,17 @@ Deno.test("idle connections are kept while they are needed, and closed afterward
   await use(3);
   assert.equal(opened, 5, "the two others were closed");
 });
+
+Deno.test("a stale connection ends the use of all that are as old", async () => {
+  await using libvirt = new LibvirtConnections("test:///default");
+  await using connections = new Connections(() => libvirt.open());
+  const old = [await connections.take(), await connections.take(), await connections.take()] as const;
+  const [idle, stale, busy] = old;
+  Object.defineProperty(stale, "isStale", { value: true });
+  for (const connection of [idle, stale, busy]) await connections.give(connection);
+  const next = await connections.take();
+  assert.ok(!old.includes(next));
+  await connections.give(next);
+  assert.equal(await connections.take(), next);
+  await connections.give(next);
+});
