@@ -31,6 +31,7 @@ case $1:$2 in
   path:local:*) echo "/mnt/local/images/$(basename "$(dirname "$name")")/\${name##*/}" ;;
   path:local-lvm:*) echo "/mnt/lvm/$name" ;;
   path:ceph:*) echo "rbd:pool/$name" ;;
+  export:ceph:*/*) perl -e 'print pack("Q<", 512)'; echo "rbd: error opening pool" >&2; exit 255 ;;
   export:ceph:*) perl -e 'print pack("Q<", -s $ARGV[0])' "/mnt/local/$name"; cat "/mnt/local/$name" ;;
   *) echo "storage '\${2%%:*}' does not exist" >&2; exit 255 ;;
 esac`;

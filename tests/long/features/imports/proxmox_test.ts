@@ -103,7 +103,7 @@ Deno.test("a plan reads all nodes of a Proxmox cluster over SSH", async (t) => {
   await define("pve2", 101, "clone", ...cloneDisks, "onboot: 1");
   await nodes.addContainer("pve2", 200);
   await define(
-    ...["pve1", 102, "ceph", "virtio0: ceph:vm-102-disk-0,size=9M", "machine: q35"] as const,
+    ...["pve1", 102, "ceph", "virtio0: ceph:base-900-disk-0/vm-102-disk-0,size=9M", "machine: q35"] as const,
     ...["meta: creation-qemu=9.0.2", "net0: virtio=BC:24:11:00:01:02,bridge=vmbr0"],
   );
   await define("pve1", 103, "cut", "scsi0: local-lvm:vm-103-disk-0,size=9M");

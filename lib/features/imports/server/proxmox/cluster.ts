@@ -53,7 +53,9 @@ const READ_FILE = `set -o pipefail; dd if="$1" bs=1M iflag=skip_bytes skip="$2" 
 /** Ceph's volumes have no path. This format begins with their size in 8 bytes. */
 const EXPORT = `pvesm export "$1" raw+size -`;
 const EXPORT_HEADER_BYTES = 8;
-const DESCRIBE_EXPORT = `${EXPORT} | head -c ${EXPORT_HEADER_BYTES}`;
+/** The size is printed before the volume is opened, so only some data shows that the export works. */
+const EXPORT_SAMPLE_BYTES = EXPORT_HEADER_BYTES + 512;
+const DESCRIBE_EXPORT = `${EXPORT} | head -c ${EXPORT_SAMPLE_BYTES}`;
 const READ_EXPORT = `set -o pipefail; ${EXPORT} | tail -c "+$(($2 + ${
   EXPORT_HEADER_BYTES + 1
 }))" | zstd -1 -q -c`;
@@ -160,12 +162,16 @@ export class ProxmoxCluster {
       refuse("its format cannot be read over SSH; import a backup of the VM instead");
     }
     if (!path.startsWith("/")) {
-      const header = await this.#output(node, DESCRIBE_EXPORT, id);
-      if (header.length < EXPORT_HEADER_BYTES) {
-        refuse("pvesm cannot export it; import a backup of the VM instead");
+      // pvesm hands the name of a linked clone, BASE/NAME, to rbd, which takes the base for a pool.
+      const exported = id.replace(/:base-[^/]+\//, ":");
+      const header = await this.#output(node, DESCRIBE_EXPORT, exported);
+      if (header.length < EXPORT_SAMPLE_BYTES) {
+        refuse(
+          "pvesm cannot export it (Ceph needs libpve-storage-perl 8.3.3); import a backup of the VM instead",
+        );
       }
       const bytes = Number(header.readBigUInt64LE());
-      return { isQcow2, virtualBytes: bytes, files: [{ path: id, bytes, modified: "" }] };
+      return { isQcow2, virtualBytes: bytes, files: [{ path: exported, bytes, modified: "" }] };
     }
     let { file, start } = await this.#describe(node, path);
     const files = [file];
