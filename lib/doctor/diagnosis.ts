@@ -12,7 +12,7 @@ import { MOUNTS_FILE } from "../posix/mounts.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
 import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
-import { platformAdvice } from "../setup/platform_advice.ts";
+import { oldLibvirtAdvice, platformAdvice } from "../setup/platform_advice.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
 import { onSharedStorage } from "../setup/shared_files.ts";
 import { Systemd } from "../setup/systemd.ts";
@@ -176,6 +176,9 @@ export async function diagnose(version: string): Promise<Diagnosis> {
       ...forVms ?? [],
       ...forTokens ?? [],
       ..."away" in told ? [] : caFindings(told, "advice"),
+      ...(versions ?? []).flatMap(({ engine, version }) =>
+        engine === "libvirt" ? oldLibvirtAdvice(version) : []
+      ),
       ...defectAdvice(engines ?? []),
       ...exposed ?? [],
     ],

@@ -10,12 +10,14 @@ const INSTALL: Readonly<Record<Family, string>> = {
 
 /** The packages whose names differ from those of Debian on amd64. */
 const PACKAGES: Readonly<Record<string, Partial<Record<Family, string>>>> = {
+  "dlm-controld": { rhel: "dlm", suse: "libdlm" },
   "dnsmasq-base": { rhel: "dnsmasq", suse: "dnsmasq" },
   "guestfish": { rhel: "libguestfs", suse: "libguestfs" },
   "iproute2": { rhel: "iproute" },
-  "libvirt-daemon-system": { rhel: "libvirt-daemon-kvm", suse: "libvirt-daemon-qemu" },
+  "libvirt-daemon-system": { rhel: "libvirt-daemon-kvm", suse: "libvirt-daemon-qemu libvirt-daemon-proxy" },
   "libvirt-sanlock": { rhel: "libvirt-lock-sanlock", suse: "libvirt-lock-sanlock" },
   "open-iscsi": { rhel: "iscsi-initiator-utils" },
+  "openssh-client": { rhel: "openssh-clients", suse: "openssh-clients" },
   "qemu-block-extra": { rhel: "libiscsi", suse: "qemu-block-iscsi" },
   "qemu-block-rbd": { debian: "qemu-block-extra", rhel: "qemu-kvm-block-rbd" },
   "qemu-utils": { rhel: "qemu-img", suse: "qemu-tools" },

@@ -18,7 +18,7 @@ import { settlesWithin } from "../std/timeout.ts";
 import { isCertifiable } from "../wire/joining.ts";
 import { planSettings } from "./daemon_settings.ts";
 import { leaseObstacles, type LeasePlan, planLeases } from "./lease_plan.ts";
-import { openDoors, otherHostUuid } from "./libvirt_setup.ts";
+import { missingProxy, openDoors, otherHostUuid } from "./libvirt_setup.ts";
 import { isListening, SERF_RPC } from "./listening.ts";
 import { chooseAddress } from "./own_address.ts";
 import { Problems } from "./problems.ts";
@@ -145,6 +145,7 @@ export async function planHost(
   problems.add(...unit.problems);
   const systemd = await Systemd.find();
   if (!replaceInsecure) problems.add(...await openDoors(systemd));
+  problems.add(...await missingProxy(systemd));
   const serfProgram = await requireSerf(problems);
   const host = await examineBasics(settings.libvirtUri, problems, { ask });
   if (address !== undefined) await examinePorts(address, problems, CLUSTER_PORTS);

@@ -10,6 +10,7 @@ import { type LeasePlan, LIBVIRT_SETTINGS, SANLOCK_SETTINGS, sanlockSettings } f
 import { vmDaemon } from "./libvirt_setup.ts";
 import { requireRestart } from "./membership.ts";
 import { answers, isInLockspace, leaveLockspace, runsWith } from "./sanlock_daemon.ts";
+import { hasNeedrestart, NEEDRESTART_PATH, NEEDRESTART_RULE } from "./needrestart.ts";
 import {
   SANLOCK_DROP_IN,
   sanlockDropIn,
@@ -43,6 +44,7 @@ export async function setUpLeases(tools: SetupTools, hostUuid: string, plan: Lea
     await files.write(SANLOCK_DROP_IN, sanlockDropIn(options), READABLE),
     await files.write(WDMD_DROP_IN, WDMD_DROP_IN_TEXT, READABLE),
     await edit(files, SANLOCK_SETTINGS, (text) => withSettings(text, sanlockSettings(plan.fireTimeoutS))),
+    await hasNeedrestart() && await files.write(NEEDRESTART_PATH, `${NEEDRESTART_RULE}\n`, READABLE),
   ];
   await note(written.includes(true), "sanlock.service.d, wdmd.service.d", "sanlock's services");
   if (systemd !== undefined) await startDaemons(tools, systemd, plan);
@@ -119,7 +121,7 @@ export async function removeLeases({ files, report, systemd, fault }: SetupTools
   if (!await new HostSetup().libvirtUsesSanlock() && !await isInLockspace()) {
     for (const service of ["sanlock", "wdmd"]) await systemd?.stop(service);
   }
-  for (const path of [WDMD_DROP_IN, SANLOCK_DROP_IN]) await files.remove(path);
+  for (const path of [NEEDRESTART_PATH, WDMD_DROP_IN, SANLOCK_DROP_IN]) await files.remove(path);
   report.step("removed", "sanlock", "from libvirt, and from the lockspace");
   await fault("sanlock");
 }

@@ -3,8 +3,10 @@ import { configurationOf, pendingHostUuid, setHostUuid, type VmDaemon } from "..
 import { VirtxError } from "../model/error.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { LibvirtFiles, withTlsSettings } from "../pki/libvirt_files.ts";
+import { installCommand } from "../posix/distribution.ts";
 import { Libc } from "../posix/libc.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
 import { READABLE } from "./changed_files.ts";
 import type { Problem } from "./problems.ts";
 import type { SetupTools } from "./setup_tools.ts";
@@ -21,6 +23,19 @@ export async function servingDaemon(systemd: Systemd | undefined): Promise<"libv
 /** The daemon of libvirt that runs VMs. */
 export async function vmDaemon(systemd: Systemd | undefined): Promise<VmDaemon> {
   return await servingDaemon(systemd) === "virtproxyd" ? "virtqemud" : "libvirtd";
+}
+
+/** SUSE packages virtproxyd by itself, and its package of virtqemud does not bring it. */
+export async function missingProxy(
+  systemd: Systemd | undefined,
+  units = "/usr/lib/systemd/system",
+): Promise<readonly Problem[]> {
+  const isInstalled = async (daemon: string): Promise<boolean> =>
+    await unlessMissing(Deno.stat(`${units}/${daemon}.socket`)) !== undefined;
+  if (!await isInstalled("virtqemud") || await isInstalled("virtproxyd")) return [];
+  if (await servingDaemon(systemd) !== "virtproxyd") return [];
+  const what = "Other hosts reach libvirt through virtproxyd, which is not installed";
+  return [{ what, todo: installCommand(["libvirt-daemon-proxy"]) }];
 }
 
 /** The socket of a daemon of libvirt for connections without encryption. */

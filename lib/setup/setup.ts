@@ -8,7 +8,7 @@ import { VirtxError } from "../model/error.ts";
 import type { Backup } from "../pki/backup.ts";
 import { Libc } from "../posix/libc.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
-import { kvmAdvice, platformAdvice } from "./platform_advice.ts";
+import { hypervisorAdvice, platformAdvice } from "./platform_advice.ts";
 import { problemText } from "./problems.ts";
 import { Report } from "./report.ts";
 import { parseSetupArguments, type SetupCommand } from "./setup_arguments.ts";
@@ -69,7 +69,7 @@ export async function setup(command: SetupCommand, args: readonly string[]): Pro
 /** On standard error, because scripts take the join command from the end of the output. */
 async function advise(err: Terminal): Promise<void> {
   using libc = Libc.open();
-  const advice = [...await kvmAdvice(libc), ...await snapperProblems(), ...await platformAdvice(libc)];
+  const advice = [...await hypervisorAdvice(libc), ...await snapperProblems(), ...await platformAdvice(libc)];
   if (advice.length > 0) err.line(`\nAdvice:${advice.map(problemText).join("")}`);
 }
 

@@ -42,6 +42,7 @@ License: ${project.license}${hasSerf ? " AND MPL-2.0 AND Apache-2.0 AND BSD-3-Cl
 AutoReqProv: no
 Requires: coreutils, gzip, tar, /usr/bin/flock
 Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools)
+Recommends: libvirt-daemon-proxy
 ${hasSerf ? "Provides: bundled(hashicorp-serf)" : "Recommends: hashicorp-serf"}
 Recommends: dnsmasq, hwdata, (iproute or iproute2), nftables, openssh-clients, python3-virt-firmware
 
