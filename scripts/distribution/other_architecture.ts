@@ -22,8 +22,7 @@ const RUNTIME_PACKAGES: Readonly<Record<Architecture, string>> = {
 const DOWNLOAD_TIMEOUT_MS = 600_000;
 
 /**
- * Packs the last build's program for an architecture. This machine cannot run the result, so it gets no smoke
- * test.
+ * Builds the executable and the .deb for an architecture.
  * @param work an empty directory
  * @returns the paths of the executable and the .deb, which are in `directory`
  */
@@ -32,6 +31,16 @@ export async function packageFor(
   work: string,
   directory: string,
 ): Promise<{ readonly executable: string; readonly deb: string }> {
+  const executable = await executableFor(arch, directory);
+  await layOut(`${work}/root`, executable);
+  return { executable, deb: await buildDeb(`${work}/root`, directory, arch) };
+}
+
+/**
+ * Packs the last build's program for an architecture, and returns its path. This machine cannot run the
+ * result, so it gets no smoke test.
+ */
+export async function executableFor(arch: Architecture, directory: string): Promise<string> {
   const executable = `${directory}/virtxd`;
   await Deno.mkdir(directory, { recursive: true });
   const runtime = await downloadRuntime(arch);
@@ -44,8 +53,7 @@ export async function packageFor(
   const sha256 = createHash("sha256").update(await Deno.readFile(executable)).digest("hex");
   bill.metadata.component.hashes = [{ alg: "SHA-256", content: sha256 }];
   await Deno.writeTextFile(`${executable}.cdx.json`, JSON.stringify(bill, undefined, 2) + "\n");
-  await layOut(`${work}/root`, executable);
-  return { executable, deb: await buildDeb(`${work}/root`, directory, arch) };
+  return executable;
 }
 
 /** Returns the path of this version of Deno in its own cache. It checks the registry's checksum. */
