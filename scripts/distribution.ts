@@ -2,8 +2,8 @@
 /**
  * Builds the executable, and from it a .deb, an .rpm and the client's npm package in dist/. The executable
  * and the .deb are also built for the other architecture. The .rpm needs rpmbuild, which is installed if it
- * is missing on Debian, and includes Serf if this machine has Go. A package whose tool is missing is left out.
- * Takes the flags of build.ts.
+ * is missing on Debian, and includes Serf if this machine has Go. A package whose tool is missing is left
+ * out. Takes the flags of build.ts.
  */
 import { DEBIAN_NAMES } from "../lib/model/architecture.ts";
 import { must, run } from "./command.ts";
