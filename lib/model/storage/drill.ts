@@ -17,3 +17,11 @@ export function isDrill(uuid: string): boolean {
 export function drillFailure(backup: string, { reason }: BackupTest): VirtxError {
   return new VirtxError("conflict", msg`Backup ${backup} failed its test: ${reason}`);
 }
+
+/** "passed" or "failed" with the time, or "never". */
+export function drillOutcome(
+  drill: Pick<BackupTest, "time" | "passed"> | undefined,
+  timeText: (time: number) => string,
+): string {
+  return drill?.time ? `${drill.passed ? "passed" : "failed"} ${timeText(drill.time)}` : "never";
+}

@@ -7,7 +7,7 @@ import { definitionFromFlags } from "../../../cli/definition/flags.ts";
 import type { Segment } from "../../../model/access/network_grant.ts";
 import { NetType } from "../../../model/enums.ts";
 import { bridgeOf, networkOf } from "../../../model/network.ts";
-import { movedNet, networkName } from "../model/restore/networks.ts";
+import { networkName, reconnectedNet } from "../model/restore/networks.ts";
 
 /**
  * Applies each --net to the NICs that it stands for, by a key, by `from=` or else by position, as an import
@@ -47,7 +47,7 @@ export function reconnectedNets(
   const kept = definitionFromFlags({ removeNet }, base, base).nets.map((nic) => {
     const flag = net.find((one) => one.includes(`mac=${nic.mac}`) || keyedBy(one)?.mac === nic.mac);
     const target = targetIn(flag ?? "");
-    return target ? movedNet(nic, target, def.vlanid) : nic;
+    return target ? reconnectedNet(nic, target, def.vlanid) : nic;
   });
   return definitionFromFlags({ net }, { ...base, nets: kept }, base).nets;
 }

@@ -6,6 +6,7 @@ import { amount, counted } from "../../../cli/output/human.ts";
 import type { Vault, VaultPullResult, VaultUpdateOptions, VaultVm } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
+import { drillOutcome } from "../../../model/storage/drill.ts";
 import { LABEL } from "../../../model/placement_rules.ts";
 
 /** What the vault has to run. @param host a host's name, which stands for the source */
@@ -43,7 +44,7 @@ export function selectionText({ selector = {}, exclude = [] }: NonNullable<Vault
 }
 
 export function drillText({ tested, passed }: VaultVm, timeText: (time: number) => string): string {
-  return tested ? `${passed ? "passed" : "failed"} ${timeText(tested)}` : "never";
+  return drillOutcome({ time: tested, passed }, timeText);
 }
 
 export function pullText({ pulled, bytes, pruned }: VaultPullResult): string {

@@ -14,7 +14,7 @@ import {
   networkWord,
   useNetworks,
 } from "../../../page/parts/network_choices.ts";
-import { movedNet, networkName } from "../model/restore/networks.ts";
+import { networkName, reconnectedNet } from "../model/restore/networks.ts";
 
 /** The value of a field that leaves its NICs out. The others are empty, or values of --net. */
 const NONE = "none";
@@ -55,7 +55,7 @@ export function useNetworkMapping({ nets, vlanid }: Vmdef, host: string | undefi
     const word = choice.replace(/,vlan=\d+$/, "");
     const target = networks?.find((one) => networkWord(one) === word);
     if (target === undefined) return { net, settings: [] };
-    const moved = movedNet(net, { name: target.name, nettype: target.nettype }, vlanid);
+    const moved = reconnectedNet(net, { name: target.name, nettype: target.nettype }, vlanid);
     if (!isVlanChosen(target)) return { net: moved, settings: [choice] };
     const vlan = Number(choice.slice(`${word},vlan=`.length));
     const { trunk, ...untrunked } = moved;

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Which network a NIC joins in the other cluster, and what it keeps there. */
 import { isKeptNet } from "../../../model/definition/kept.ts";
+import { isSameNetwork, movedNet } from "../../../model/definition/moved_net.ts";
 import { NetType } from "../../../model/enums.ts";
 import { BRIDGE_PREFIX, bridgeOf, networkOf } from "../../../model/network.ts";
 import type { Net } from "../../../model/vm.ts";
@@ -47,29 +48,22 @@ export function resolveEntry(entry: string, net: Net, { managed, has }: KnownNet
 }
 
 /**
- * A NIC on another network, without the settings that this cannot have. Back on its former network, it gets
- * those again. The caller checks whether the address is usable.
+ * A NIC that a map moves. Back on its former network, it gets the settings again that it has lost on the way.
+ * The caller checks whether the address is usable.
  * @param vlanid that of the VM
  */
-export function movedNet(net: Net, target: NetworkRef, vlanid: number, past: Past): Net {
-  const { ip, extra_ips, firewall, vlan, trunk, mtu, ...common } = { ...net, ...target };
-  const recorded = withId(past.departure?.nets, net.id);
-  const former = recorded && isSameNetwork(recorded, target) ? recorded : undefined;
+export function mappedNet(net: Net, target: NetworkRef, vlanid: number, past: Past): Net {
+  const former = withId(past.departure?.nets, net.id);
+  if (former === undefined || !isSameNetwork(former, target)) return movedNet(net, target, vlanid);
+  const { ip, extra_ips, firewall, vlan, trunk, mtu } = former;
   const wasManaged = networkOf(net) !== undefined;
-  if (networkOf(target) === undefined) {
-    const link = wasManaged && former ? former : { vlan, trunk, mtu };
-    return { ...common, ...given({ vlan: link.vlan, trunk: link.trunk, mtu: link.mtu }) };
-  }
   const hasKeptGroups = wasManaged && past.omitted !== undefined;
-  return {
-    ...common,
-    ...given({
-      vlan: vlanid === 0 ? undefined : 0,
-      ip: former?.ip && wasOmitted(past, net) ? former.ip : ip,
-      extra_ips: former?.extra_ips && wasOmitted(past, net) ? former.extra_ips : extra_ips,
-      firewall: hasKeptGroups ? firewall : firewall ?? former?.firewall,
-    }),
+  const regained = {
+    ...wasManaged && { vlan, trunk, mtu },
+    ...wasOmitted(past, net) && given({ ip, extra_ips }),
+    firewall: hasKeptGroups ? net.firewall : net.firewall ?? firewall,
   };
+  return movedNet({ ...net, ...regained }, target, vlanid);
 }
 
 /** An unmapped NIC. A cluster of 0.4.0, which reports no omissions, has dropped its extra addresses. */
@@ -114,8 +108,4 @@ export function reverseMap(
 function leadsTo(entry: string, net: Net, target: NetworkRef): boolean {
   const known = { managed: [networkOf(target) ?? ""], has: () => false };
   return isSameNetwork(resolveEntry(entry, net, known), target);
-}
-
-function isSameNetwork(one: NetworkRef, other: NetworkRef): boolean {
-  return one.name === other.name && one.nettype === other.nettype;
 }

@@ -10,7 +10,7 @@ import {
 import {
   entryFor,
   type KnownNetworks,
-  movedNet,
+  mappedNet,
   overridden,
   resolveEntry,
   reverseMap,
@@ -32,7 +32,7 @@ function nic(n: number, more: Partial<Net>): Net {
 function move(nets: readonly Net[], map: Record<string, string>, past = FIRST_VISIT): readonly Net[] {
   return nets.map((net) => {
     const entry = entryFor(map, net, nets);
-    return entry === undefined ? net : movedNet(net, resolveEntry(entry, net, KNOWN), 0, past);
+    return entry === undefined ? net : mappedNet(net, resolveEntry(entry, net, KNOWN), 0, past);
   });
 }
 

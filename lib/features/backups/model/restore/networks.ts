@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Fits the NICs of a backup to the networks of the site where it is restored. Pure. */
 import { grantOf, type Segment } from "../../../../model/access/network_grant.ts";
+import { isSameNetwork, movedNet } from "../../../../model/definition/moved_net.ts";
 import { withNics } from "../../../../model/definition/without_nics.ts";
 import type { FieldIssue } from "../../../../model/error.ts";
 import { networkOf } from "../../../../model/network.ts";
@@ -8,15 +9,13 @@ import type { DefinitionVerdict, Net, Vmdef } from "../../../../model/vm.ts";
 import type { RestorePlan } from "./plan.ts";
 
 /**
- * A NIC on another network. It keeps its MAC address, and the settings that can apply there.
+ * A restored NIC on the network that the user has chosen. Fixed addresses only stay on their own network.
  * @param vlanid that of its VM
  */
-export function movedNet(net: Net, target: Segment, vlanid: number): Net {
-  if (target.name === net.name && target.nettype === net.nettype) return { ...net, ...target };
-  const { ip: _ip, extra_ips: _extraIps, firewall, vlan, trunk, mtu, ...common } = net;
-  return networkOf(target)
-    ? { ...common, ...firewall && { firewall }, ...vlanid > 0 && { vlan: 0 }, ...target }
-    : { ...common, ...vlan !== undefined && { vlan }, ...trunk && { trunk }, ...mtu && { mtu }, ...target };
+export function reconnectedNet(net: Net, target: Segment, vlanid: number): Net {
+  if (isSameNetwork(net, target)) return { ...net, ...target };
+  const { ip: _ip, extra_ips: _extraIps, ...unaddressed } = net;
+  return movedNet(unaddressed, target, vlanid);
 }
 
 /** How `--net from=` names the network of a NIC. */

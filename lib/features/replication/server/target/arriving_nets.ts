@@ -6,7 +6,13 @@ import { NetType } from "../../../../model/enums.ts";
 import { networkOf } from "../../../../model/network.ts";
 import type { Net, Vmdef } from "../../../../model/vm.ts";
 import { type Departure, type Past, wasOmitted } from "../../model/departure.ts";
-import { entryFor, type KnownNetworks, movedNet, resolveEntry, unmovedNet } from "../../model/network_map.ts";
+import {
+  entryFor,
+  type KnownNetworks,
+  mappedNet,
+  resolveEntry,
+  unmovedNet,
+} from "../../model/network_map.ts";
 import type { Settings } from "../../model/settings.ts";
 import type { Site } from "../common/site.ts";
 import { readSourceFacts } from "../common/source_facts.ts";
@@ -40,7 +46,7 @@ export async function arrivingNets(
       continue;
     }
     known ??= await knownNetworks(site);
-    const { ip, extra_ips, ...moved } = movedNet(net, resolveEntry(entry, net, known), sent.vlanid, past);
+    const { ip, extra_ips, ...moved } = mappedNet(net, resolveEntry(entry, net, known), sent.vlanid, past);
     const isUsable = ip !== undefined && await canHaveAddress(site, vm, sent, { ...moved, ip });
     const extras: string[] = [];
     for (const extra of extra_ips ?? []) {
