@@ -16,6 +16,10 @@ export function replicaBitmap(checkpoint: string): string {
   return `${REPLICA_PREFIX}${checkpoint}`;
 }
 
+export function isReplicaBitmap(name: string): boolean {
+  return name.startsWith(REPLICA_PREFIX);
+}
+
 /** Other tools have bitmaps too, which virtxd leaves alone. */
 export function isOwnBitmap(name: string): boolean {
   return /^virtxd-[\w-]+$/.test(name);
@@ -30,7 +34,7 @@ export interface BitmapUsers {
 }
 
 export function isBitmapNeeded(name: string, { backups, isReplicated }: BitmapUsers): boolean {
-  return name.startsWith(REPLICA_PREFIX) ? isReplicated : backups.some((id) => isBitmapOf(name, id));
+  return isReplicaBitmap(name) ? isReplicated : backups.some((id) => isBitmapOf(name, id));
 }
 
 export function isBitmapOf(name: string, backup: string): boolean {

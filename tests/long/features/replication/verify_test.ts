@@ -91,8 +91,21 @@ Deno.test("no copy is silently wrong", async (t) => {
       `qemu-img snapshot -c old ${FIRST} && qemu-img snapshot -a old ${FIRST}`,
       /bitmaps/,
     );
-    await a.must(`qemu-img snapshot -d old ${FIRST}`);
   });
+
+  await step(
+    "a stopped VM's file with internal snapshots gets no bitmap, and its revert is sent",
+    async () => {
+      await a.must(`qemu-io -c 'write -P 9 0 1M' ${FIRST} && virtx backup untrack web`);
+      // The second cycle finds that the replica has what the old bitmap recorded.
+      for (let cycle = 0; cycle < 2; cycle++) await sites.sync(vm);
+      await a.must(`qemu-img snapshot -a old ${FIRST}`);
+      await follows();
+      await a.must(`qemu-img snapshot -a old ${FIRST} && qemu-img snapshot -d old ${FIRST}`);
+      await follows();
+      await vm.must("vm backup --incremental");
+    },
+  );
 
   await step("writes that are merged into a tracked file reach the replica and the backup", async () => {
     await a.must("virtx snapshot create web cold && virtx vm start web");

@@ -26,6 +26,7 @@ import {
   checkpointsOf,
   dropCheckpoints,
   guestRun,
+  hasInternalSnapshots,
   type SourceDisk,
   sourceDisks,
   type SourceState,
@@ -148,7 +149,8 @@ export async function capture(site: Site, request: CaptureRequest): Promise<Capt
     const xml = await site.hypervisor.definition(vm);
     const before = readTracking(xml);
     // Removing a bitmap changes the stamp where a file cannot keep its time.
-    const tracking = before && knownStamp === readable.epoch ? before : neededFor(before ?? UNTRACKED, bases);
+    const keepsAll = before && knownStamp === readable.epoch && !await hasInternalSnapshots(site, disks);
+    const tracking = keepsAll ? before : neededFor(before ?? UNTRACKED, bases);
     await dropCheckpoints(site, vm, disks, before ?? UNTRACKED, Object.keys(tracking.checkpoints));
     const capturing = new Capturing(site, request, readable, tracking, readMerges(xml));
     const begun = readable.run === undefined
@@ -248,7 +250,10 @@ class Capturing {
     const changes: DiskChanges[] = [];
     for (const disk of renewed) {
       await storage.layers.content(disk.chain); // it refuses a header that names other files
-      await storage.layers.addBitmap(disk.top, bitmapOf(diskCheckpoint(this.#id, disk.key)));
+      // QEMU could not revert to them. Without the bitmap, the disk is compared after its next change.
+      if (!await hasInternalSnapshots(this.#site, [disk])) {
+        await storage.layers.addBitmap(disk.top, bitmapOf(diskCheckpoint(this.#id, disk.key)));
+      }
       stamps.set(disk, await stampOf(this.#site, [disk]));
       // Only now does the old bitmap have all that the new one lacks.
       const recorded = await this.#recordedChanges(disk);

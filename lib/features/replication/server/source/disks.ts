@@ -14,6 +14,7 @@ import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import type { DiskCheckpoint } from "../../../../libvirt/backups.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
 import { IMAGES_ROOT } from "../../../../model/paths.ts";
+import { isReplicaBitmap } from "../../../../model/storage/bitmap_names.ts";
 import { diskRef, hostFileProblem } from "../../../../model/storage/disk_ref.ts";
 import { version2Advice } from "../../../../model/storage/qcow2_version.ts";
 import { allDisks, isWritten, ownsStorage } from "../../../../model/vm.ts";
@@ -139,6 +140,14 @@ export async function stampOf({ storage }: Site, disks: readonly SourceDisk[]): 
     .join();
 }
 
+/** Whether a file of these disks has snapshots of qemu-img or virsh, to which a bitmap bars the way back. */
+export async function hasInternalSnapshots(
+  { storage }: Site,
+  disks: readonly SourceDisk[],
+): Promise<boolean> {
+  return await storage.layers.firstWithInternalSnapshots(disks.flatMap(({ chain }) => chain)) !== undefined;
+}
+
 /** Identifies the QEMU process of a guest. Undefined if the VM is off. */
 export async function guestRun({ hypervisor, hostUuid }: Site, vm: string): Promise<string | undefined> {
   if (!await hypervisor.isActive(vm)) return undefined;
@@ -159,17 +168,21 @@ export async function dropCheckpoints(
   { checkpoints }: Tracking,
   kept: readonly string[],
 ): Promise<void> {
-  for (const [id, files] of Object.entries(checkpoints).filter(([id]) => !kept.includes(id))) {
-    const recorded = disks.filter(({ key }) => Object.hasOwn(files, key));
-    // A disk that was attached again has a new key.
-    const holders = recorded.length === Object.keys(files).length ? recorded : disks;
-    if (await hypervisor.isActive(vm)) {
+  const dropped = Object.entries(checkpoints).filter(([id]) => !kept.includes(id));
+  if (dropped.length === 0) return;
+  if (await hypervisor.isActive(vm)) {
+    for (const [id, files] of dropped) {
+      const recorded = disks.filter(({ key }) => Object.hasOwn(files, key));
+      // A disk that was attached again has a new key.
+      const holders = recorded.length === Object.keys(files).length ? recorded : disks;
       await hypervisor.backups.drop(vm, bitmapOf(id), holders.map(({ target }) => target));
-      continue;
     }
-    for (const { chain } of holders) {
-      await storage.layers.removeFromChain(chain, (name) => name === bitmapOf(id))
-        .catch(ignoring("storage", "invalid"));
-    }
+    return;
+  }
+  // A file that was replaced or has changed places brings bitmaps that the record does not expect there.
+  const needed = kept.map(bitmapOf);
+  for (const { chain } of disks) {
+    await storage.layers.removeFromChain(chain, (name) => isReplicaBitmap(name) && !needed.includes(name))
+      .catch(ignoring("storage", "invalid"));
   }
 }
