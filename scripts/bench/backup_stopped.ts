@@ -15,7 +15,8 @@ async function stoppedRows({ sh }: BackupLab): Promise<readonly BenchRow[]> {
   const fulls: Cost[] = [];
   const increments: Cost[] = [];
   for (let round = 1; round <= ROUNDS; round++) {
-    fulls.push(await timed("virtx vm backup large --full"));
+    // With no backup to build on, this one is full, and begins the bitmap.
+    fulls.push(await timed("virtx vm backup large --incremental"));
     const writes = scatteredBlocks(DATA_MIB, seededRandom(round))
       .map((block) => `write -q -P ${round} ${64 * block}k 64k`);
     await sh(`qemu-io -t writeback large.qcow2 <<< '${writes.join("\n")}'`);

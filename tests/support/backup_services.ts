@@ -34,7 +34,7 @@ export function backupServices({ tree, libc, root }: SharedStorage, host: string
   };
 }
 
-export function vaultHost({ tree, root }: SharedStorage, hostUuid: string): VaultHost {
+export function vaultHost({ tree }: SharedStorage, hostUuid: string): VaultHost {
   const cluster = { member: () => undefined };
-  return { hostUuid, cluster, tree, vaults: new ClusterObjects(VAULTS, { tree }), sockets: `${root}/nbd` };
+  return { hostUuid, cluster, tree, vaults: new ClusterObjects(VAULTS, { tree }) };
 }

@@ -164,6 +164,7 @@ export class VmHost implements AsyncDisposable {
         ...vms.primitives,
         index: vms.index,
         backupServices: forBackups,
+        sockets: `${shared.root}/nbd-${monitor.uuid.slice(-8)}`,
         health: more.health,
         ...{ hypervisor, monitor, inventory, storage, clock, log, fault },
       });

@@ -61,6 +61,7 @@ import { type BackupOwners, type BackupPage, type BackupQuery, listPage } from "
 import type { BackupUseCases } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { beginReferences, ChainDiffers, compareWithDisks, isComparisonDue } from "./comparison.ts";
+import type { Images } from "../../../storage/nbd/images.ts";
 import { ChangeTracking } from "./change_tracking.ts";
 import { BackupFolds } from "./folds.ts";
 import { Restorability } from "./restorability.ts";
@@ -91,6 +92,7 @@ export type BackupsOptions = OriginalOptions & FreezeOptions & {
     | "variables"
   >;
   readonly store: BackupStore;
+  readonly images: Images;
   readonly inventory: Inventory;
   readonly queue: VmQueue;
   readonly associations: Pick<VmAssociations, "toRecord">;

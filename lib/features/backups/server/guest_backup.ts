@@ -232,13 +232,17 @@ export async function endGuestBackup(
   if (previous) await drop(previous, isActive && isComplete);
 }
 
-/** Applies the rules for an increment, for guests and stopped VMs alike. */
+/**
+ * Applies the rules for an increment, for guests and stopped VMs alike.
+ * @param canCompare whether the changes can be found without a bitmap, if the previous backup has begun none
+ */
 export async function baseOf(
   { hypervisor, store, storage }: GuestBackupOptions,
   { place, live, ids, previous, full, chainMax, canFold, isScheduled, fullEvery }: GuestBackupPlan,
   { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
   isUnbroken: (record: ChangeRecord) => Promise<boolean>,
+  canCompare: boolean = false,
 ): Promise<DiskBase> {
   const id = ids.get(path);
   const before = previous && id !== undefined ? diskWithId(previous, id) : undefined;
@@ -276,12 +280,13 @@ export async function baseOf(
     const layers = [...layersOver(live, path), path];
     const files = layers.slice(0, layers.indexOf(origin?.file ?? "") + 1);
     const since = backupBitmap(previous.manifest.id, before.bitmapSuffix);
+    const isCompared = canCompare && began === undefined && previous.manifest.consistency === "off";
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
-      await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
+      (isCompared ? undefined : await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
         chain: layers,
         inodeOf: (file) => storage.paths.inodeOf(file),
         hasBitmap: (backup) => isUnbroken({ backup, checkpoint: since, files }),
-      });
+      }));
     if (why !== undefined) return { why };
     const parent = {
       name: previous.name,

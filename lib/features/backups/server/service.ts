@@ -24,11 +24,13 @@ import type { LazyBackups } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { COPIES } from "../../../vm/queue/rules.ts";
 
-type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store"> & SkippedDisksOptions & {
+type BackupServiceOptions = Omit<BackupsOptions & DrillsOptions, "store" | "images"> & SkippedDisksOptions & {
   readonly storage: Pick<Storage, "backupAlerts" | "restoreAlerts">;
   readonly backupServices: BackupServices;
   readonly associations: Pick<VmAssociations, "lacking">;
   readonly health?: Health | undefined;
+  /** The directory for the sockets of qemu-nbd. */
+  readonly sockets: string;
 };
 
 /** Backups on this host: runs their periodic work, and loads each part when it is first needed. */
@@ -61,7 +63,8 @@ export class BackupService implements LazyBackups {
   /** The options with the store. */
   readonly parts = once(async () => {
     this.#store = await this.#o.storage.backups();
-    return { ...this.#o, store: this.#store };
+    const { Images } = await import("../../../storage/nbd/images.ts");
+    return { ...this.#o, store: this.#store, images: new Images(this.#o.sockets) };
   });
   readonly backups = once(async () => new (await import("./backups.ts")).Backups(await this.parts()));
   readonly offsite = once(async () => new (await import("./offsite.ts")).Offsite(await this.parts()));

@@ -5,8 +5,8 @@
  */
 import { bitmapFiles } from "../../../domain_xml/checks/disk_files.ts";
 import { guestDisks } from "../../../domain_xml/copies/backups.ts";
-import { errorDetail, VirtxError } from "../../../model/error.ts";
-import { backupBitmap } from "../../../model/storage/bitmap_names.ts";
+import { errorDetail, ignoring, VirtxError } from "../../../model/error.ts";
+import { backupBitmap, isBitmapOf } from "../../../model/storage/bitmap_names.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import { version2Advice } from "../../../model/storage/qcow2_version.ts";
 import { msg } from "../../../model/message.ts";
@@ -14,6 +14,8 @@ import type { NewBackupImage } from "../../../storage/backups/backup_store.ts";
 import type { Content, MeasuredContent } from "../../../storage/content.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import type { RecordedChanges } from "../../../storage/layers.ts";
+import { changesBetween } from "../../../storage/nbd/differences.ts";
+import type { Images } from "../../../storage/nbd/images.ts";
 import { rangesMiB } from "../../../storage/range_copy.ts";
 import type { Original, OriginalOptions } from "../../../vm/changes/clones.ts";
 import { watchSources } from "../../../vm/changes/copies.ts";
@@ -37,6 +39,7 @@ const DISCARDED_MIB = 1_024;
 
 type Options = GuestBackupOptions & OriginalOptions & {
   readonly storage: Pick<Storage, "contents" | "disks" | "layers">;
+  readonly images: Images;
 };
 
 /** How a disk is going to be copied. */
@@ -47,9 +50,12 @@ export interface StoppedDisk extends DiskBase {
   /** The file that gets the next bitmap. */
   readonly tracked: string | undefined;
   readonly content: MeasuredContent;
-  /** For the increment of a file: those that have a part of its bitmap. */
+  /** For the increment of a file: those that have a part of its bitmap. Without them, it is compared. */
   readonly bitmapFiles?: readonly string[] | undefined;
-  /** The space that its copy takes. For the increment of a volume, that is only known from its snapshot. */
+  /**
+   * The space that its copy takes, or at most takes if it is compared. For the increment of a volume, that is
+   * only known from its snapshot.
+   */
   readonly mib: number;
 }
 
@@ -64,20 +70,34 @@ export async function planStoppedDisks(
     const path = plan.paths[index] ?? "";
     const { target = "", tracked } = devices.find((device) => device.path === path) ?? {};
     const disk = await planDisk(o, plan, { path, target, tracked, content, mib: content.physicalMiB });
-    return await sparingInternalSnapshots(o, plan, disk);
+    return await withoutNeedlessBitmap(o, plan, disk);
   });
 }
 
-/** QEMU cannot revert a file with a bitmap to its internal snapshots, so such a file gets no new one. */
-async function sparingInternalSnapshots(
-  { storage }: Options,
-  { live }: GuestBackupPlan,
+/**
+ * QEMU cannot revert a file with a bitmap to an internal snapshot. So a file that has such snapshots gets no
+ * new bitmap, and a backup that stands alone only renews one that is there.
+ */
+async function withoutNeedlessBitmap(
+  { storage: { layers } }: Options,
+  plan: GuestBackupPlan,
   disk: StoppedDisk,
 ): Promise<StoppedDisk> {
+  const { live, previous } = plan;
   if (disk.tracked === undefined || inNetworkPool(disk.path)) return disk;
-  if (!await storage.layers.firstWithInternalSnapshots(bitmapFiles(live, disk.path))) return disk;
-  const why = disk.parent ? "" : "it has internal snapshots, so its changes are not recorded";
-  return { ...disk, tracked: undefined, why };
+  if (await layers.firstWithInternalSnapshots(bitmapFiles(live, disk.path))) {
+    const why = disk.parent ? "" : "it has internal snapshots, so its changes are not recorded";
+    return { ...disk, tracked: undefined, why };
+  }
+  if (!standsAlone(plan)) return disk;
+  const bitmaps = await layers.bitmaps(disk.tracked).catch(ignoring("invalid", "storage"));
+  const isTracked = previous && bitmaps?.some(({ name }) => isBitmapOf(name, previous.manifest.id));
+  return isTracked ? disk : { ...disk, tracked: undefined };
+}
+
+/** Programs copy the files of such a backup elsewhere, and expect them to need no others. */
+function standsAlone({ incremental, isScheduled }: GuestBackupPlan): boolean {
+  return !incremental && !isScheduled;
 }
 
 async function planDisk(o: Options, plan: GuestBackupPlan, whole: StoppedDisk): Promise<StoppedDisk> {
@@ -85,19 +105,20 @@ async function planDisk(o: Options, plan: GuestBackupPlan, whole: StoppedDisk): 
   const { path, content } = whole;
   const oldFile = await paths.firstOfVersion2(bitmapFiles(plan.live, path));
   if (oldFile) return { ...whole, tracked: undefined, why: version2Advice(oldFile) };
-  // Programs copy the files of such a backup elsewhere, and expect them to stand alone.
-  if (!plan.full && !plan.incremental && !plan.isScheduled) return { ...whole, why: "the VM is off" };
+  if (!plan.full && standsAlone(plan)) return { ...whole, why: "the VM is off" };
   if (inNetworkPool(path)) {
     const base = await volumeBase(o, plan, path, content.bytes);
     return { ...whole, ...base, mib: base.parent ? 0 : whole.mib };
   }
   let changes: RecordedChanges | undefined;
   let parts: readonly string[] = [];
+  // A compressed increment is staged, and one of unknown size would need room for the disk twice.
+  const canCompare = !plan.compress;
   const base = await baseOf(o, plan, whole, content.bytes, async ({ checkpoint, files }) => {
     parts = files;
     changes = await layers.changes(files, checkpoint);
     return changes !== undefined;
-  });
+  }, canCompare);
   if (!base.parent || !changes) return { ...whole, ...base };
   const mib = await rangesMiB(changes());
   if (mib > DISCARDED_RATIO * whole.mib + DISCARDED_MIB) return { ...whole, why: "most of it was discarded" };
@@ -188,7 +209,7 @@ export async function beginStoppedBackup(
     const suffix = disks.some(({ inode }) => inode !== undefined) ? source.target : undefined;
     const tracking = await beginBitmap(storage, source, backupBitmap(plan.id, suffix), control);
     // The old bitmap is read after the new one has begun, so no write can fall between them.
-    const changes = await changesOf(storage, source);
+    const changes = await changesOf(o, plan, source);
     disks.push({
       ...{ path, bytes: content.bytes, parent, why, ...counts },
       ...tracking && { ...tracking, bitmapSuffix: suffix },
@@ -209,12 +230,20 @@ export async function beginStoppedBackup(
   return { disks, consistency: "off", ended, snapshots };
 }
 
+type Changes = (signal: AbortSignal) => ReturnType<RecordedChanges>;
+
 /** Undefined for a full copy. */
 async function changesOf(
-  { layers }: Options["storage"],
-  { bitmapFiles, since = "" }: StoppedDisk,
-): Promise<RecordedChanges | undefined> {
-  if (bitmapFiles === undefined) return undefined;
+  { storage: { layers }, store, images }: Options,
+  { previous }: GuestBackupPlan,
+  { path, content, parent, bitmapFiles, since = "" }: StoppedDisk,
+): Promise<Changes | undefined> {
+  if (parent === undefined || previous === undefined) return undefined;
+  if (bitmapFiles === undefined) {
+    return async function* (signal) {
+      yield* changesBetween(images, await store.content(previous, parent.path ?? path), content, signal);
+    };
+  }
   const changes = await layers.changes(bitmapFiles, since);
   if (changes === undefined) throw new VirtxError("conflict", msg`its disks were in use meanwhile`);
   return changes;
@@ -223,12 +252,12 @@ async function changesOf(
 function fill(
   image: NewBackupImage,
   content: MeasuredContent,
-  changes: RecordedChanges | undefined,
+  changes: Changes | undefined,
   signal: AbortSignal,
   bandwidthMiB: number | undefined,
 ): Promise<void> {
   return changes
-    ? image.fillRanges(content, changes(), signal, bandwidthMiB)
+    ? image.fillRanges(content, changes(signal), signal, bandwidthMiB)
     : image.fill(content, signal, bandwidthMiB);
 }
 
@@ -247,7 +276,7 @@ async function beginBitmap(
       throw error;
     }
     control?.warn(
-      msg`disk "${path}" cannot record changes, so its next backup is full: ${errorDetail(error)}`,
+      msg`disk "${path}" cannot record changes, so its next backup reads all of it: ${errorDetail(error)}`,
     );
     return undefined;
   }

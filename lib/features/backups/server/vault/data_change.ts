@@ -3,13 +3,12 @@
  * Measures what a new copy of a disk does to the data of an earlier one. It reads the vault's own files, so
  * that neither the source's word nor an interrupted transfer can hide a change.
  */
-import { Buffer } from "node:buffer";
-import { type Range, rangesOutside, splitRange, totalBytes } from "../../../../model/storage/disk_ranges.ts";
+import { rangesOutside, splitRange, totalBytes } from "../../../../model/storage/disk_ranges.ts";
 import type { Content } from "../../../../storage/content.ts";
-import type { OpenImage } from "../../../../storage/nbd/images.ts";
+import { differingClusters } from "../../../../storage/nbd/differences.ts";
 import { Qcow2Reader } from "../../../../storage/qcow2_reader.ts";
 import type { DataChange } from "../../model/vault_guard.ts";
-import { CLUSTER_BYTES, READ_MAX_BYTES, WINDOW_BYTES } from "../../schema/vault_protocol.ts";
+import { CLUSTER_BYTES, WINDOW_BYTES } from "../../schema/vault_protocol.ts";
 import type { VaultSite } from "./site.ts";
 
 /** @param later undefined if the disk has vanished */
@@ -44,37 +43,13 @@ export async function measureChange(
     const rewritten = rangesOutside(touched, erased);
     change.before += totalBytes(data);
     change.erased += totalBytes(erased);
-    change.overwritten += after && !isIncrement
-      ? await differingBytes(before, after, rewritten, signal)
-      : totalBytes(rewritten);
+    change.overwritten += totalBytes(
+      after && !isIncrement ? await differingClusters(before, after, rewritten, signal) : rewritten,
+    );
   }
   return change;
 }
 
 function filesOf(content: Content): ReadonlySet<string> {
   return new Set([content, ...content.bases ?? []].map(({ file }) => file));
-}
-
-/** Counts whole clusters. */
-async function differingBytes(
-  before: OpenImage,
-  after: OpenImage,
-  ranges: readonly Range[],
-  signal: AbortSignal,
-): Promise<number> {
-  const old = Buffer.alloc(READ_MAX_BYTES);
-  const current = Buffer.alloc(READ_MAX_BYTES);
-  let bytes = 0;
-  for (const { offset, length } of ranges.values().flatMap((range) => splitRange(range, READ_MAX_BYTES))) {
-    signal.throwIfAborted();
-    await Promise.all([
-      before.read(old.subarray(0, length), offset),
-      after.read(current.subarray(0, length), offset),
-    ]);
-    for (const cluster of splitRange({ offset: 0, length }, CLUSTER_BYTES)) {
-      const end = cluster.offset + cluster.length;
-      if (old.compare(current, cluster.offset, end, cluster.offset, end) !== 0) bytes += cluster.length;
-    }
-  }
-  return bytes;
 }

@@ -15,8 +15,6 @@ export interface VaultHost extends OwnAddresses {
   readonly vaults: ClusterObjects<StoredVault | undefined>;
   /** /vms */
   readonly tree: Tree;
-  /** The directory for the sockets of qemu-nbd. */
-  readonly sockets: string;
 }
 
 /** The dependencies of both sides. Fault points: `vault.` and `copied`, `finished`, `arrived`. */

@@ -4,8 +4,9 @@ import { markChange } from "../../../../../lib/domain_xml/marks.ts";
 import { runInProcess } from "../../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../../support/daemon_process.ts";
 import { run } from "../../../../support/run.ts";
-import { DISK, stoppedSite } from "./stopped_site.ts";
+import { DISK, MIB, stoppedSite } from "./stopped_site.ts";
 
+const CLUSTER = 2 ** 16;
 const SNAPSHOT = { description: "", memory: false, exclude: [] };
 
 /** As qemu-img lists them, so also those of other tools. */
@@ -26,8 +27,37 @@ Deno.test("a stopped VM's file with internal snapshots can be reverted after a b
   await run("qemu-img", "snapshot", "-a", "clean", site.file);
   await site.reread();
   assert.equal(site.content[0], 1);
-  assert.match(await site.backUp(), /internal snapshots/);
+  assert.equal(await site.backUp(), "", "a comparison finds the changes");
+  assert.match(await site.backUp({ compress: true }), /internal snapshots/);
   assert.deepEqual([await bitmapsIn(site.file), site.warnings], [[], []]);
+});
+
+Deno.test("a plain backup of a stopped VM begins no bitmap, and an increment still builds on it", async () => {
+  await using site = await stoppedSite();
+  const { vm, store, file } = site;
+  const plain = { incremental: false };
+  await site.fill(1, 0, 2 * MIB);
+  await site.fill(0, MIB, CLUSTER);
+  for (const options of [plain, { ...plain, full: true }]) await site.backUp(options);
+  await run("qemu-img", "snapshot", "-c", "later", file);
+  await run("qemu-img", "snapshot", "-a", "later", file);
+  await run("qemu-img", "snapshot", "-d", "later", file);
+
+  await site.grow(3);
+  const changes = [[2, CLUSTER + 1, 9], [0, 3 * CLUSTER, CLUSTER], [3, MIB, 9], [4, 2 * MIB, 9]] as const;
+  for (const [byte, offset, length] of changes) await site.fill(byte, offset, length);
+  assert.equal(await site.backUp(), "");
+  const [base, increment = assert.fail()] = (await store.list(vm)).slice(-2);
+  const stored = await store.extents(increment, DISK, { offset: 0, length: 3 * MIB - CLUSTER }, base?.name);
+  assert.deepEqual(stored, [1, 3, 16, 32].map((at) => ({ offset: at * CLUSTER, length: CLUSTER })));
+
+  // It does not interrupt the tracking that a job relies on.
+  const [first] = await bitmapsIn(file);
+  assert.equal(await site.backUp(plain), "the VM is off");
+  const renewed = await bitmapsIn(file);
+  assert.ok(first && renewed.length === 1 && renewed[0] !== first);
+  await site.fill(5, 0, 9);
+  assert.equal(await site.backUp({ compress: true }), "");
 });
 
 Deno.test("the sweep removes exactly the bitmaps that no backup or replica builds on", async () => {
@@ -97,13 +127,13 @@ Deno.test("bitmaps leave a file", async (t) => {
   });
 
   await t.step("by backup untrack", async () => {
-    await must("vm backup db");
+    await must("vm backup db --incremental");
     await must("backup untrack db");
     assert.deepEqual(await counts(0, 1, 2, 3), [0, 0, 0, 0]);
   });
 
   await t.step("that is detached, or returns from the trash without its VM", async () => {
-    await must("vm backup db");
+    await must("vm backup db --incremental");
     await must("vm update db --remove-disk disk3.qcow2 --yes");
     await must("vm update db --remove-disk disk2.qcow2 --storage --yes");
     const [{ id }] = JSON.parse(await must("trash list -o json"));

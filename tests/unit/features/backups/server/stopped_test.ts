@@ -192,8 +192,8 @@ Deno.test("a failed backup of a stopped VM leaves its chain whole, and a reader 
     assert.equal(await site.backUp(), "");
     await Promise.all([reader.stdin.close(), prompts.cancel()]);
   }
-  assert.match(site.warnings.join(), /cannot record changes, so its next backup is full/);
-  assert.match(await site.backUp(), /were not recorded/);
+  assert.match(site.warnings.join(), /cannot record changes, so its next backup reads all of it/);
+  assert.match(await site.backUp({ compress: true }), /were not recorded/);
 });
 
 Deno.test("jobs skip a stopped VM that has not changed, although each renews its bitmap", async () => {

@@ -11,7 +11,6 @@ import type { SourceConnection } from "../../../../../lib/features/backups/serve
 import type { SourceReader } from "../../../../../lib/features/backups/server/vault/source_reader.ts";
 import { Vaults } from "../../../../../lib/features/backups/server/vault/vaults.ts";
 import type { Vmdef } from "../../../../../lib/model/vm.ts";
-import { Images } from "../../../../../lib/storage/nbd/images.ts";
 import { vaultHost } from "../../../../support/backup_services.ts";
 import { run } from "../../../../support/run.ts";
 import { diskAt, SharedStorage } from "../../../../support/shared_storage.ts";
@@ -105,7 +104,7 @@ export async function vaultSite(
     work: host.vms.primitives.work,
     backupServices: host.backupServices,
     hypervisor: { libvirtVersion },
-    images: new Images(own.sockets),
+    images: (await host.vms.backupService.parts()).images,
     clock: () => clocks.vault,
     log: silentLogger,
     fault: (point) => hooks.onFault?.(point),
