@@ -61,7 +61,7 @@ export function openProblems(
     hosts,
     local,
     ask: async (host) => parse(HostProblemsSchema, await ask(host, HOST_PROBLEMS_PATH), "its answer"),
-    vmName: (uuid) => inventory.vm(uuid)?.name,
+    vmName: (uuid) => inventory.vm(uuid)?.name ?? parts.hooks.foreignVmName(uuid),
     clock,
     timers,
   });

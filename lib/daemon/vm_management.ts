@@ -81,6 +81,7 @@ export async function openVms(
   const { hostUuid, hypervisor, monitor, inventory, cluster, peers } = parts;
   const { files, tree, mount, storage, seals, objects: { hostSettings } } = parts;
   const due = `${directories.run}/${hostUuid}.autostart`;
+  const hooks = new VmHooks();
   let hasBooted = false;
   const operations: Operations = held.use(
     await step(`can ${directories.run} be written?`, async () => {
@@ -88,7 +89,7 @@ export async function openVms(
       // Every version makes that file, so without it this is the first virtxd since the host has booted.
       hasBooted = parts.wasSoftRebooted || await unlessMissing(Deno.stat(path)) === undefined;
       if (hasBooted) await Deno.writeTextFile(due, "");
-      const vmName = (vm: string): string | undefined => inventory.vm(vm)?.name;
+      const vmName = (vm: string): string | undefined => inventory.vm(vm)?.name ?? hooks.foreignVmName(vm);
       return await Operations.open({
         host: hostUuid,
         clock,
@@ -110,7 +111,6 @@ export async function openVms(
   const records = hostRecords(tree);
   const bases = baseRecords({ tree, log });
   const trashSecrets = new SecretDefinitions(directories.stateFile(hostUuid, "trash-secrets"));
-  const hooks = new VmHooks();
   const equipment = new Equipment({
     whyNoNetwork: async (name, vm) => await hooks.networks?.whyNot(name, vm),
     libc: parts.libc,

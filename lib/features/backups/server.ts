@@ -62,6 +62,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       ...vms.primitives,
       index: vms.index,
       backupServices: clusterServices(host),
+      sockets: `${host.context.directories.run}/${host.core.hostUuid}.pull`,
       hypervisor,
       monitor,
       inventory,
@@ -73,6 +74,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
     });
     const vaults = new VaultService(service, vaultHost(host));
     host.apiPorts.isVault = async () => (await vaults.objects.all()).values().some(({ source }) => source);
+    hooks.foreignVmName = (vm) => vaults.nameOf(vm);
     service.registerRecovery(hooks);
     addBackupMetrics(metrics, monitor, service);
     registerJobs(host, service, vaults);
@@ -166,7 +168,7 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
   };
 }
 
-function vaultHost({ core, context: { credentials, directories, config } }: FeatureHost): VaultHost {
+function vaultHost({ core, context: { credentials, config } }: FeatureHost): VaultHost {
   const { hostUuid, cluster, tree, kinds } = core;
   return {
     hostUuid,
@@ -175,7 +177,6 @@ function vaultHost({ core, context: { credentials, directories, config } }: Feat
     apiPort: config.listen.find((address) => !isLoopback(address))?.port,
     tree,
     vaults: kinds.of(VAULTS),
-    sockets: `${directories.run}/${hostUuid}.pull`,
   };
 }
 

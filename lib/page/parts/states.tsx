@@ -76,8 +76,8 @@ export function targetText({ op, progress, result }: Operation): string {
 }
 
 /** The name of a VM, which leads to it if it exists. */
-export function VmLink({ uuid }: { readonly uuid: string }) {
-  const name = cluster.vmName(uuid);
+export function VmLink({ uuid, knownAs }: { readonly uuid: string; readonly knownAs?: string }) {
+  const name = knownAs && knownAs !== uuid && !cluster.vms.has(uuid) ? knownAs : cluster.vmName(uuid);
   return cluster.vms.has(uuid) ? <a href={`/ui/vms/${uuid}`}>{name}</a> : <span>{name}</span>;
 }
 

@@ -187,7 +187,7 @@ function Subject(
   const link = kind === "host"
     ? <HostLink uuid={uuid} />
     : kind === "vm"
-    ? <VmLink uuid={uuid} />
+    ? <VmLink uuid={uuid} knownAs={name} />
     : shortName(kind, name);
   return <>{!isBare && kind !== "object" && `${noun} `}{link || noun}</>;
 }

@@ -152,6 +152,8 @@ export class VmHooks {
   readonly associations: AssociationProvider[] = [];
   /** The tokens and SSO groups whose scopes select VMs. */
   teams: () => readonly User[] = () => [];
+  /** The name of another cluster's VM that this host works on, as a vault does in its drills. */
+  foreignVmName: (vm: string) => string | undefined = () => undefined;
   networks: ManagedNetworks | undefined;
   planImport: ((request: ImportRequest) => Promise<GuestImport>) | undefined;
   adoption: (() => Promise<DiskAdoption>) | undefined;

@@ -58,6 +58,8 @@ export const Catalog = z.object({
       pause: Time.optional(),
     }),
   ).max(CATALOG_PAGE_VMS),
+  /** Set if an item without `pause` has no backup ahead. 0.6 sends neither. */
+  hasPauses: z.boolean().optional(),
   /** The pools whose backups the answering host cannot see. */
   missing: z.array(Line).max(100),
   next: Uuid.optional(),

@@ -63,6 +63,16 @@ Deno.test("a vault is set up in the web UI, boots what it holds, and runs it whe
     assert.match(await desk.must("virtx report"), /scratch +none +none +never/);
   });
 
+  await vault.job("the home page names the VM whose drill has failed", "/ui/", async () => {
+    await desk.must(`${create} giant --memory 512GiB --disk size=1MiB && virtx vm backup giant`);
+    await sites.desk(2).must("virtx vault pull berlin");
+    await sites.desk(2).shows("virtx problem list -o json; true", /backup_failed[^]*"name": ?"giant"/);
+    await vault.page.reload();
+    await vault.page.locator("li[data-code=backup_failed]").getByText("giant", { exact: true }).waitFor();
+    await desk.must("virtx backup delete giant --all --yes");
+    await sites.desk(2).must("virtx backup delete giant --all --yes");
+  });
+
   await vault.job("an alert, and the restore", VAULTS, async () => {
     await desk.must("virtx backup delete web --all --yes");
     await vault.does("Pull berlin");

@@ -76,6 +76,7 @@ export class BackupExports implements SourceReader {
     return {
       authorities: authorities(),
       items: items.filter(({ backups }) => backups.length > 0),
+      hasPauses: true,
       missing: listing.missing,
       next,
     };

@@ -48,6 +48,11 @@ export interface PullRequest {
 
 /** One pull from a source: fetches its new backups VM by VM, and then applies the vault's retention. */
 export class Pull {
+  /**
+   * Set once it has been through all VMs: the time up to which it has fetched what it could, and has heard
+   * of the source's schedules. 0 for a source of 0.6, whose silence may be a weekly job or a VM that is off.
+   */
+  checked: number | undefined;
   readonly #site: VaultSite;
   readonly #request: PullRequest;
   readonly #failures: MessageLike[] = [];
@@ -68,7 +73,10 @@ export class Pull {
     const listed = new Set<string>();
     const unmatched = new Set(wanted);
     const missing = new Set<string>();
+    const began = this.#site.clock();
+    let hasPauses = true;
     for await (const page of this.#pages()) {
+      hasPauses &&= page.hasPauses === true;
       for (const pool of page.missing) if (missing.size < FAILURES_SHOWN) missing.add(pool);
       for (const entry of page.items) {
         listed.add(entry.vm);
@@ -78,6 +86,7 @@ export class Pull {
         await this.#forVm(entry.vm, entry.name, () => this.#pullVm(entry));
       }
     }
+    this.checked = hasPauses ? began : 0;
     for (const name of unmatched) this.#failures.push(msg`the source has no backup of "${name}"`);
     for (const pool of missing) this.#failures.push(msg`the source's host cannot read its pool ${pool}`);
     // The backups of a VM that is not listed may be in a pool that is missing.

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
 import { logFailure } from "../../../../diagnostics/defect.ts";
-import type { Fault } from "../../../../diagnostics/health.ts";
+import type { Fault, FaultCause } from "../../../../diagnostics/health.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { errorDetail, errorMessage, VirtxError } from "../../../../model/error.ts";
 import { messageAt, type MessageLike, msg, safe, withFields } from "../../../../model/message.ts";
@@ -33,6 +33,8 @@ const NoteSchema = z.object({
   /** When the last pull ended, and when one last succeeded. */
   attempted: z.number(),
   pulled: z.number(),
+  /** See {@link Pull.checked}. */
+  checked: z.number().optional(),
   error: z.string(),
   error_fields: z.any().optional(),
 }).catch({ attempted: 0, pulled: 0, error: "" });
@@ -186,13 +188,18 @@ export class Puller {
     return survey.held;
   }
 
+  nameOf(vm: string): string | undefined {
+    return this.#surveys.values().map(({ held }) => held.get(vm)?.name).find((name) => name);
+  }
+
   /** The VMs that the vault holds, and those that it cannot pull, as users see them. */
   async vms(source: Source): Promise<HeldVmList["items"]> {
     const { inventory } = this.#site;
     const held = [...(await this.held(source, 0)).values()].filter(({ backups }) => backups > 0);
+    const { checked } = await this.noteOf(source);
     const items = held.map((one) => {
       const { receipt, name, backups, size, alert, isSelected } = one;
-      const stop = this.#stopOf(source, one);
+      const stop = this.#stopOf(source, one, checked);
       const note = !isSelected ? "not selected" : inventory.vm(receipt.vm) ? OWN_VM : stop ?? "";
       return { ...receipt, name, backups, size, alert, overdue: stop !== undefined, note };
     });
@@ -235,6 +242,7 @@ export class Puller {
     const note = NoteSchema.parse(slot.note);
     // A pull of some backups says nothing about the others.
     const isWhole = options.vms === undefined && !options.latest || source.every === 0;
+    let pull: Pull | undefined;
     try {
       const survey = await this.#survey(source);
       this.#surveys.set(source.id, survey);
@@ -252,14 +260,15 @@ export class Puller {
         );
       };
       const request = { source, link, options, held: survey.held, own, control, onAuthorities };
-      const result = await new Pull(this.#site, request).run();
-      if (isWhole) slot.note = { attempted: clock(), pulled: clock(), error: "" };
+      pull = new Pull(this.#site, request);
+      const result = await pull.run();
+      if (isWhole) slot.note = { attempted: clock(), pulled: clock(), checked: pull.checked, error: "" };
       return result;
     } catch (error) {
       // After a restart the pull goes on at once, and after a user's cancellation at its next time.
       if (isWhole && !this.#site.work.isClosing) {
         const failure = control.signal.aborted ? {} : withFields("error", errorDetail(error));
-        slot.note = { ...note, attempted: clock(), ...failure };
+        slot.note = { ...note, attempted: clock(), checked: pull?.checked ?? note.checked, ...failure };
       }
       throw error;
     }
@@ -275,11 +284,14 @@ export class Puller {
     return { held, at: performance.now(), selection: selectionOf(source) };
   }
 
-  /** Says since when no backup of a VM has arrived, if that is too long. */
-  #stopOf({ every, expect }: Source, { awaited, receipt }: HeldVm): string | undefined {
-    const { inventory, clock } = this.#site;
+  /**
+   * Says since when no backup of a VM has arrived, if that is too long. Only a pull can find that out, so
+   * neither an outage nor a long queue of other VMs makes one overdue.
+   */
+  #stopOf({ every, expect }: Source, { awaited, receipt }: HeldVm, checked: number = 0): string | undefined {
+    const { inventory } = this.#site;
     if (every === 0 || awaited === undefined || inventory.vm(receipt.vm)) return undefined;
-    if (clock() <= overdueAt(awaited, expect)) return undefined;
+    if (checked <= overdueAt(awaited, expect)) return undefined;
     return `no backup with all its disks has arrived since ${timeText(awaited.since)}`;
   }
 
@@ -301,8 +313,12 @@ export class Puller {
     const isSilent = source.every > 0 && source.expect > 0 &&
       clock() - Math.max(arrived, source.added) > 1_000 * source.expect;
     // While nothing arrives, the source's own problem says it all.
-    const stopped = isSilent ? "" : vmsText(vms, (vm) => this.#stopOf(source, vm));
-    const suspect = vmsText(vms, ({ alert }) => alert);
+    const causes: Partial<Record<VaultProblem, readonly FaultCause[]>> = {
+      vault_vm_silent: isSilent ? [] : causesOf(vms, (vm) => this.#stopOf(source, vm, note.checked)),
+      vault_backups_suspect: causesOf(vms, ({ alert }) => alert),
+    };
+    const stopped = causesText(causes.vault_vm_silent);
+    const suspect = causesText(causes.vault_backups_suspect);
     const reasons: Readonly<Record<VaultProblem, MessageLike | false>> = {
       vault_pull_failed: note.error !== "" &&
         msg`the last pull from "${source.name}" has failed: ${messageAt(note, "error")}`,
@@ -317,7 +333,8 @@ export class Puller {
     for (const code of PROBLEMS) {
       const reason = reasons[code];
       if (reason) {
-        health?.report(`${code} ${source.id}`, { code, subject: `object:vaults/${source.name}`, reason });
+        const subject = `object:vaults/${source.name}` as const;
+        health?.report(`${code} ${source.id}`, { code, subject, reason, causes: causes[code] });
       } else health?.clear(`${code} ${source.id}`);
     }
     return note;
@@ -346,11 +363,21 @@ const PROBLEMS = [
 ] as const satisfies Fault["code"][];
 type VaultProblem = (typeof PROBLEMS)[number];
 
-/** The first VMs that have a reason, each with it. Empty if none has. */
-function vmsText(vms: readonly HeldVm[], reasonOf: (vm: HeldVm) => string | undefined): string {
-  const affected = vms.filter(reasonOf);
-  const shown = affected.slice(0, ALERTS_SHOWN).map((vm) => `"${vm.name}": ${reasonOf(vm)}`);
-  const more = affected.length - shown.length;
+/** Each is notified by itself, so that one VM's open alert does not hide the next. */
+function causesOf(
+  vms: readonly HeldVm[],
+  reasonOf: (vm: HeldVm) => string | undefined,
+): readonly FaultCause[] {
+  return vms.flatMap((vm) => {
+    const reason = reasonOf(vm);
+    return reason ? { key: vm.receipt.vm, reason: `"${vm.name}": ${reason}` } : [];
+  });
+}
+
+/** The first of them. Empty if there are none. */
+function causesText(causes: readonly FaultCause[] = []): string {
+  const shown = causes.slice(0, ALERTS_SHOWN).map(({ reason }) => String(reason));
+  const more = causes.length - shown.length;
   return [...shown, ...more > 0 ? [`and ${more} more`] : []].join("; ");
 }
 

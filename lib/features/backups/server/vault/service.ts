@@ -24,13 +24,11 @@ export class VaultService {
     this.load = once(async () => {
       const { Vaults } = await import("./vaults.ts");
       const { SourceLink } = await import("./link.ts");
-      const { Images } = await import("../../../../storage/nbd/images.ts");
       return new Vaults({
         ...await service.parts(),
         ...host,
         connect: (options) => new SourceLink(options),
         backups: await service.backups(),
-        images: new Images(host.sockets),
       }, await this.#receipts());
     });
   }
@@ -50,6 +48,11 @@ export class VaultService {
   async reportReceipts(): Promise<void> {
     this.#hadVaults ||= this.objects.cached.values().some(({ keyDigest }) => keyDigest);
     if (this.#hadVaults) await (await this.#receipts()).report();
+  }
+
+  /** The name of a VM whose backups this host has pulled. */
+  nameOf(vm: string): string | undefined {
+    return this.#puller?.nameOf(vm);
   }
 
   rules(field: "verify" | "test"): ReturnType<Puller["rules"]> | undefined {

@@ -137,6 +137,33 @@ Deno.test("a vault pulls the VMs that it has chosen, and misses one whose backup
   assert.deepEqual(site.receipts.at(-1), { items: [], more: true, ended: true });
 });
 
+Deno.test("a vault misses no VM before a pull has heard of its source's schedules", async () => {
+  await using site = await vaultSite();
+  const daily = crypto.randomUUID();
+  const afterDays = async (days: number) => {
+    site.pass(days * DAY_MS);
+    await site.backUp({}, daily);
+    await site.pull();
+    return await site.problems();
+  };
+  // As 0.6 answers. The first VM may be off, or have a weekly job.
+  site.hooks.lies.catalog = async (after) => ({ ...await site.honest.catalog(after), hasPauses: undefined });
+  await site.backUp({});
+  for (const days of [0, 3, 40]) assert.equal(await afterDays(days), "");
+  assert.ok((await site.vaults.vms("berlin")).items.every(({ overdue, note }) => !overdue && note === ""));
+  assert.equal(site.vaults.puller.nameOf(site.vm), "web");
+
+  site.hooks.lies = {};
+  site.hooks.pause = 3_600;
+  assert.equal(await afterDays(1), "", "the source is upgraded");
+  site.pass(3 * DAY_MS);
+  await site.backUp({}, daily);
+  await site.pull({ vms: [daily] });
+  assert.equal(await site.problems(), "", "after an outage, one VM has had its turn");
+  site.hooks.pause = 0;
+  assert.match(await afterDays(0), /^vault_vm_silent: .*"web"/);
+});
+
 Deno.test("a source reports failed drills and a silent vault, and says when a VM's backup is due", async () => {
   await using site = await vaultSite();
   const { host: { inventory, monitor }, shared, vms } = site.host;
