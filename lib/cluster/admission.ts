@@ -23,7 +23,7 @@ import type { RevocationLists } from "../pki/authority.ts";
 import type { HostCertificates, Signer } from "../pki/signer.ts";
 import { formatAddress } from "../std/address.ts";
 import { RateLimit } from "../std/rate_limit.ts";
-import type { Invitation, JoinAnswer, JoinRequest } from "../wire/joining.ts";
+import type { Invitation, JoinAnswer, JoinRequest, OpenInvitations } from "../wire/joining.ts";
 import type { Cluster } from "./cluster.ts";
 
 /** The port at which hosts join if their administrator names none. */
@@ -108,6 +108,10 @@ export class Admission {
         : formatAddress({ hostname: peer.address, port: peer.port }),
       expires: invitations.clock() + INVITATION_MS,
     };
+  }
+
+  async openInvitations(): Promise<OpenInvitations> {
+    return { items: (await this.#o.invitations.open()).map((expires) => ({ expires })) };
   }
 
   /** The authority and the address for an invitation. @throws VirtxError unavailable */

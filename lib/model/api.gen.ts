@@ -350,6 +350,8 @@ export interface OidcOptionsRoles { readonly viewer: readonly string[]; readonly
 export interface OidcRoles { readonly viewer: readonly string[]; readonly operator: readonly string[]; readonly admin: readonly string[] }
 export interface OmittedFile { readonly element: string; readonly path: string }
 export interface OpenApiAnswer { readonly openapi: string }
+export interface OpenInvitation { readonly expires: number }
+export interface OpenInvitations { readonly items: readonly OpenInvitation[] }
 export interface Operation { readonly op: "VmBoot" | "VmMigrate" | "VmPause" | "VmResume" | "VmShutdown"; readonly ts: number; readonly te: number; readonly status: "started" | "failed" | "completed"; readonly msg: string }
 export interface OperationList { readonly items: readonly TrackedOperation[]; readonly missing: readonly OperationListMissingItem[] }
 export interface OperationListMissingItem { readonly host: string; readonly name: string; readonly reason: string }
@@ -704,6 +706,7 @@ export interface Routes {
   "PUT /secrets/{name}/cloud-init": { name: string; body: CloudInitSecret; answer: unknown };
   "GET /cluster/authority": { answer: unknown };
   "POST /cluster/invitations": { answer: Invitation };
+  "GET /cluster/invitations": { answer: OpenInvitations };
   "POST /cluster/hosts": { body: JoinRequest; answer: JoinAnswer };
   "POST /cluster/gossip-key": { answer: unknown };
   "POST /cluster/certificates/expired": { body: LateRenewal; answer: HostCertificates };

@@ -54,6 +54,14 @@ export class Invitations {
       .flatMap(({ used }) => used?.host && used.at ? [{ host: used.host, at: used.at }] : []);
   }
 
+  /** When each unused invitation expires. Of the local ones, only this host's are known. */
+  async open(): Promise<readonly number[]> {
+    const entries = await unlessMissing(Array.fromAsync(Deno.readDir(this.directory))) ?? [];
+    const local = await Array.fromAsync(entries, ({ name }) => readInvitation(`${this.directory}/${name}`));
+    return [...Object.values(this.ca.state?.invitations ?? {}), ...local]
+      .flatMap((one) => one && !one.used && one.expiresAt > this.clock() ? one.expiresAt : []);
+  }
+
   /** Makes an invitation. Returns its secret. */
   async create(): Promise<Uint8Array> {
     const secret = newSecret(), now = this.clock();
@@ -72,8 +80,7 @@ export class Invitations {
 
   /** The invitation, if only this host knows it. */
   async local(secret: Uint8Array): Promise<Stored | undefined> {
-    const text = await readPrivateFile(pathOf(this.directory, secret));
-    return StoredInvitation.safeParse(parseIfJson(text ?? "")).data;
+    return await readInvitation(pathOf(this.directory, secret));
   }
 
   /**
@@ -113,6 +120,10 @@ export class Invitations {
     }
     return stored;
   }
+}
+
+async function readInvitation(path: string): Promise<Stored | undefined> {
+  return StoredInvitation.safeParse(parseIfJson(await readPrivateFile(path) ?? "")).data;
 }
 
 function pathOf(directory: string, secret: Uint8Array): string {

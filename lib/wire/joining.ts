@@ -88,6 +88,11 @@ export const InvitationSchema = z.object({
 }).openapi("Invitation");
 export type Invitation = z.DataOf<typeof InvitationSchema>;
 
+export const OpenInvitationsSchema = z.object({
+  items: z.array(InvitationSchema.pick({ expires: true }).openapi("OpenInvitation")),
+}).openapi("OpenInvitations");
+export type OpenInvitations = z.DataOf<typeof OpenInvitationsSchema>;
+
 /** What a host without a secure cluster has to know to join one. */
 export const SecureRequestSchema = z.object({
   token: z.string().max(200).regex(/^vxj_[A-Za-z0-9_-]+$/, "must be a token of virtx host invite"),

@@ -89,3 +89,14 @@ Deno.test("a guessed secret is refused, and the files do not have the secrets", 
       assert.equal((await Deno.stat(path)).mode, 0o100600);
     }
   }));
+
+Deno.test("an invitation is listed as open until it is used or has expired", () =>
+  withInvitations(async (invitations, sleep) => {
+    const secret = await invitations.create();
+    await inviteLocally(invitations.directory, invitations.clock());
+    assert.equal((await invitations.open()).length, 2);
+    await invitations.use(secret, FIRST, nothing);
+    assert.deepEqual(await invitations.open(), [invitations.clock() + 15 * MINUTE_MS]);
+    sleep(15);
+    assert.deepEqual(await invitations.open(), []);
+  }));

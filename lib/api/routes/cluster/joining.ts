@@ -16,6 +16,7 @@ import {
   JoinRequestSchema,
   LATE_RENEWAL_PATH,
   LateRenewalSchema,
+  OpenInvitationsSchema,
   RevocationListsSchema,
   REVOCATIONS_PATH,
 } from "../../../wire/joining.ts";
@@ -31,7 +32,15 @@ export function addJoinOperations(
   endpoints: Endpoints,
   admission: Pick<
     Admission,
-    "trusted" | "isLocal" | "renewExpired" | "invite" | "requireInviting" | "admit" | "renew" | "revoked"
+    | "trusted"
+    | "openInvitations"
+    | "isLocal"
+    | "renewExpired"
+    | "invite"
+    | "requireInviting"
+    | "admit"
+    | "renew"
+    | "revoked"
   >,
   gossipKeys: Pick<GossipKeys, "replace"> | undefined,
   /** One holder admits hosts and replaces the gossip key, so that a new host cannot miss a new key. */
@@ -65,6 +74,17 @@ export function addJoinOperations(
     failures: ["storage", "unavailable", "timeout"],
     dryRun: () => admission.requireInviting(),
   }, async () => respondJson(200, await admission.invite()));
+
+  endpoints.add({
+    id: "HostInvitationList",
+    access: "admin",
+    method: "get",
+    path: INVITATIONS_PATH,
+    tag: "Hosts",
+    summary: "List the invitations for hosts that are neither used nor expired",
+    description: "One that virtxd init has printed is only known to its own host.",
+    answers: { 200: { description: "The invitations, without their tokens", schema: OpenInvitationsSchema } },
+  }, async () => respondJson(200, await admission.openInvitations()));
 
   endpoints.add({
     id: "HostJoin",

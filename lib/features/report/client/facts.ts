@@ -41,9 +41,13 @@ export async function gatherFacts(
     attempt(() => ask("GET /login/policy", {})),
     attempt(() => ask("GET /oidc", {}).catch(unless("no_such_path", "not_found", "unimplemented"))),
   ]);
-  const tokens = "value" in tokenList ? { value: tokenList.value?.items ?? [] } : tokenList;
   const isUnsecured = "value" in tokenList && tokenList.value === undefined;
-  return { ...known, backups, targets, vaults, replicas, remotes, tokens, isUnsecured, users, policy, sso };
+  const joinTokens = isUnsecured
+    ? { value: [] }
+    : await attempt(async () => (await ask("GET /cluster/invitations", {})).items);
+  const tokens = "value" in tokenList ? { value: tokenList.value?.items ?? [] } : tokenList;
+  const logins = { tokens, joinTokens, isUnsecured, users, policy, sso };
+  return { ...known, backups, targets, vaults, replicas, remotes, ...logins };
 }
 
 /** Ignores the answers of a host that lacks a feature, or on which it is not set up. */

@@ -32,6 +32,8 @@ export interface Facts {
   readonly replicas: Known<readonly Replica[]>;
   readonly remotes: Known<readonly Remote[]>;
   readonly tokens: Known<readonly Token[]>;
+  /** The open invitations for hosts. */
+  readonly joinTokens: Known<readonly { readonly expires: number }[]>;
   /** Whether the hosts authenticate nobody. */
   readonly isUnsecured: boolean;
   readonly users: Known<readonly UserAccount[]>;

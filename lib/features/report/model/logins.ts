@@ -3,6 +3,7 @@
 import { scopeText } from "../../../model/access/scope_text.ts";
 import type { LoginPolicy, Remote, Token, Vault } from "../../../model/api.gen.ts";
 import { type Facts, valueOf } from "./facts.ts";
+import { utcText } from "./utc_text.ts";
 
 /** A way into the cluster that needs no second factor, or may need none. */
 export interface Login {
@@ -16,6 +17,7 @@ export interface Login {
     | "remote-invitation"
     | "vault-key"
     | "vault-invitation"
+    | "host-invitation"
     | "host";
   readonly name: string;
   readonly role: string;
@@ -30,7 +32,7 @@ const OUTSIDE = { scope: "all", browser: "yes", secondFactor: "unknown" } as con
 const KEY = { scope: "all", browser: "no", secondFactor: "no" } as const;
 
 export function loginsOf(facts: Facts): readonly Login[] {
-  const { tokens, users, policy, sso, remotes, vaults, now, isUnsecured } = facts;
+  const { tokens, joinTokens, users, policy, sso, remotes, vaults, now, isUnsecured } = facts;
   const requiresSecondFactor = valueOf(policy)?.second_factor;
   const issuer = valueOf(sso)?.issuer;
   const logins: readonly (Login | false | undefined)[] = [
@@ -51,6 +53,10 @@ export function loginsOf(facts: Facts): readonly Login[] {
     { ...OUTSIDE, kind: "sso", name: issuer, role: "by group", scope: "by group" },
     ...(valueOf(remotes) ?? []).flatMap((remote) => remoteLogins(remote, requiresSecondFactor)),
     ...(valueOf(vaults) ?? []).flatMap(({ vault }) => vaultLogins(vault, now)),
+    // A host that joins is trusted like all others.
+    ...(valueOf(joinTokens) ?? []).map(({ expires }): Login => (
+      { ...KEY, kind: "host-invitation", name: `until ${utcText(expires)}`, role: "admin", browser: "yes" }
+    )),
     isUnsecured &&
     { ...OUTSIDE, kind: "host", name: "anyone who reaches a host's API", role: "admin", secondFactor: "no" },
     { ...OUTSIDE, kind: "host", name: "root on any host", role: "admin" },

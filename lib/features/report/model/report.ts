@@ -102,7 +102,7 @@ function latestOf<T>(all: readonly T[], timeOf: (one: T) => number): T | undefin
 }
 
 function notesOf(
-  { incomplete, vaults, tokens, users, policy, sso, remotes }: Facts,
+  { incomplete, vaults, tokens, joinTokens, users, policy, sso, remotes }: Facts,
   vms: readonly VmReport[],
 ): readonly string[] {
   const gaps = new Set(
@@ -114,6 +114,7 @@ function notesOf(
   for (
     const [what, known] of Object.entries({
       tokens,
+      "join tokens": joinTokens,
       users,
       "login policy": policy,
       remotes,

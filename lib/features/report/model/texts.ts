@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The report in words, for the terminal, the web UI and the printed page alike. */
+import { drillOutcome } from "../../../model/storage/drill.ts";
 import type { Login } from "./logins.ts";
 import type { Copy, Drill } from "./places.ts";
 import type { CopyFinding, Finding, Report } from "./report.ts";
@@ -9,8 +10,7 @@ type TimeText = (time: number) => string;
 export const IMMUTABLE_MEANING =
   "A copy is out of reach if no credential of this cluster can delete it: one in a " +
   "vault, or under S3 Object Lock. A protected backup and a replica are not.";
-export const LOGINS_MEANING =
-  "Accounts that have a second factor are not listed. Nor are unused join tokens.";
+export const LOGINS_MEANING = "Accounts that have a second factor are not listed.";
 
 const LOGIN_WORDS: Readonly<Record<Login["kind"], string>> = {
   token: "token",
@@ -22,6 +22,7 @@ const LOGIN_WORDS: Readonly<Record<Login["kind"], string>> = {
   "remote-invitation": "invitation of remote",
   "vault-key": "key of vault",
   "vault-invitation": "invitation of vault",
+  "host-invitation": "join token",
   host: "",
 };
 
@@ -38,8 +39,7 @@ export function copyText({ status, latest, incomplete }: CopyFinding, timeText: 
 }
 
 export function drillText({ status, latest }: Finding<Drill>, timeText: TimeText): string {
-  if (latest === undefined) return status === "none" ? "never" : status;
-  return `${latest.passed ? "passed" : "failed"} ${timeText(latest.time)}`;
+  return status === "unknown" ? status : drillOutcome(latest, timeText);
 }
 
 export function loginText({ kind, name }: Login): string {

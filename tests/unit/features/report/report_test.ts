@@ -247,6 +247,8 @@ Deno.test("each claim of the report changes when it is made false", async () => 
     [{ "GET /login/policy": DOWN }, /token ci: web unknown.*Unknown: login policy/s],
     [user("invited"), /invitation or reset of ada: web yes/],
     [{ "GET /users": DOWN }, /Unknown: users/],
+    [{ "GET /cluster/invitations": { items: [{ expires: NOW + 1 }] } }, /join token until 1970.*: web yes/],
+    [{ "GET /cluster/invitations": DOWN }, /Unknown: join tokens/],
     [vaults({ state: "ok", invited: NOW + 1 }), /key of vault cellar.*invitation of vault cellar/s],
     [vaults({ state: "invited" }), /token ci: web no\ninvitation of vault cellar/],
     [{ "GET /remotes": { items: [{ name: "b", state: "online" }] } }, /key of remote b/],
