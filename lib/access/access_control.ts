@@ -72,6 +72,8 @@ export class AccessControl implements AsyncDisposable {
   /** By the text of the token. */
   readonly #users: Map<string, KnownUser>;
   readonly #people: People;
+  /** The IDs of the tokens that were accepted since {@link takeUsedTokens}. */
+  #used = new Set<string>();
   #sessions: SessionVerifier | undefined;
   #learning: Promise<void> | undefined;
   #learnedAt = -Infinity;
@@ -138,7 +140,19 @@ export class AccessControl implements AsyncDisposable {
     if (text.startsWith(SESSION_PREFIX)) return this.#sessions?.userOf(text);
     const known = this.#users.get(text) ?? this.#find(text);
     if (known === undefined) return this.#people.userOf(text);
-    return this.#clock() < known.expires ? known.user : undefined;
+    return this.#clock() < known.expires ? this.#noteUse(known.user) : undefined;
+  }
+
+  /** Returns the IDs of the tokens that this host has accepted since the last call. */
+  takeUsedTokens(): ReadonlySet<string> {
+    const used = this.#used;
+    this.#used = new Set();
+    return used;
+  }
+
+  #noteUse(user: User): User {
+    if (user.login?.token) this.#used.add(user.login.token);
+    return user;
   }
 
   /** Returns a user with the rights that it has now, or undefined if its login has ended. */
@@ -165,7 +179,7 @@ export class AccessControl implements AsyncDisposable {
    */
   holderOf(fingerprint: string): User | undefined {
     const token = this.#list.current.tokens.find(({ certificate }) => certificate === fingerprint);
-    return token && this.#isValid(token) ? toUser(token) : undefined;
+    return token && this.#isValid(token) ? this.#noteUse(toUser(token)) : undefined;
   }
 
   /** As {@link learn}, for a client certificate that is not registered. */

@@ -33,6 +33,8 @@ export interface Fault {
   readonly reason: string;
   /** Whether it is a fault of another host. The list of hosts shows these as well. */
   readonly elsewhere: boolean;
+  /** Whether it has no bearing on whether the hosts agree. Hosts up to 0.6 do not say. */
+  readonly isUnrelated?: boolean;
 }
 
 /** Lists deleted VMs that have left something outside the trash. It may include existing ones. */
@@ -120,8 +122,12 @@ export class Cluster {
   async faults(query: QueryOf<"GET /readyz"> = {}): Promise<readonly Fault[]> {
     try {
       // Earlier versions do not send `elsewhere`. Faults of other hosts are then shown twice.
-      const { degraded, elsewhere = [] } = await this.call("GET /readyz", { query });
-      return degraded.map((reason) => ({ reason, elsewhere: elsewhere.includes(reason) }));
+      const { degraded, elsewhere = [], unrelated = [] } = await this.call("GET /readyz", { query });
+      return degraded.map((reason) => ({
+        reason,
+        elsewhere: elsewhere.includes(reason),
+        ...unrelated.includes(reason) && { isUnrelated: true },
+      }));
     } catch (error) {
       if (error instanceof VirtxError && error.kind === "unavailable") {
         return [{ reason: error.message, elsewhere: false }];

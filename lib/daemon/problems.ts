@@ -9,7 +9,7 @@ import { once } from "../std/once.ts";
 import { regularly } from "../std/regularly.ts";
 import { systemTimers as timers } from "../std/timers.ts";
 import { parse } from "../wire/check.ts";
-import { HOST_PROBLEMS_PATH, HostProblemsSchema } from "../wire/problem_list.ts";
+import { type ClusterProblem, HOST_PROBLEMS_PATH, HostProblemsSchema } from "../wire/problem_list.ts";
 import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
@@ -21,8 +21,12 @@ const ANSWER_MAX_BYTES = 64 * 1024 * 1024;
 /** How long a host that has shut down in an orderly way may be rebooting. */
 const REBOOT_MS = 600_000;
 
+type MarkMuted = (problems: readonly ClusterProblem[]) => readonly ClusterProblem[];
+
 export interface Problems extends ProblemUseCases {
   readonly merged: ProblemList;
+  /** Sets what marks the muted problems. */
+  readonly useMutes: (mark: MarkMuted) => void;
   readonly hosts: () => readonly HostView[];
   /** Gets JSON from another host. */
   readonly ask: (host: string, path: string) => Promise<unknown>;
@@ -42,7 +46,12 @@ export function openProblems(
   held.use(regularly(ANNOUNCE_MS, () => {
     const reason = "libvirt answers no call that changes a VM";
     if (hypervisor.stuck) {
-      health.report("libvirt stuck", { code: "libvirt_unavailable", reason, blocking: true });
+      health.report("libvirt stuck", {
+        code: "libvirt_unavailable",
+        cause: "libvirt",
+        reason,
+        blocking: true,
+      });
     } else health.clear("libvirt stuck");
     cluster.tellProblems(local().digest);
   })).run();
@@ -56,12 +65,14 @@ export function openProblems(
   };
   const shutdowns = new Map<string, number>();
   const hosts = () => hostViews(parts, shutdowns);
+  let markMuted: MarkMuted = (problems) => problems;
   const merged = new ProblemList({
     self,
     hosts,
     local,
     ask: async (host) => parse(HostProblemsSchema, await ask(host, HOST_PROBLEMS_PATH), "its answer"),
     vmName: (uuid) => inventory.vm(uuid)?.name ?? parts.hooks.foreignVmName(uuid),
+    withMutes: (problems) => markMuted(problems),
     clock,
     timers,
   });
@@ -76,7 +87,7 @@ export function openProblems(
     await merged.update(ANSWER_MS + 500, { withReasons: true });
     return merged.snapshot().problems;
   };
-  return { merged, hosts, ask, local, list };
+  return { merged, hosts, ask, local, list, useMutes: (mark) => markMuted = mark };
 }
 
 /** @param shutdowns when each host was first seen to be shut down, by the monotonic clock */

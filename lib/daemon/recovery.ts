@@ -56,6 +56,7 @@ export class Recovery implements Mounted, Disposable {
     this.#health.report(CAUSE, {
       code: "storage_unavailable",
       subject: "pool:/vms",
+      cause: "storage",
       reason: REASON,
       blocking: true,
     });

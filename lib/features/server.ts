@@ -20,6 +20,7 @@ import { isolationFeature } from "./isolation/server.ts";
 import { bottlenecksFeature } from "./bottlenecks/server.ts";
 import { snapshotListFeature } from "./snapshot_list/server.ts";
 import { snapshotFilesFeature } from "./snapshot_files/server.ts";
+import { reportFeature } from "./report/server.ts";
 import { searchFeature } from "./search/server.ts";
 
 /** The daemon's features, in the order in which they are opened and started. */
@@ -43,6 +44,7 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   snapshotListFeature,
   snapshotFilesFeature,
   searchFeature,
+  reportFeature,
   teamsFeature,
   accountsFeature,
 ];

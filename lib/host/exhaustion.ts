@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Warns of what a host uses up over months, before its guests notice. */
-import type { Health } from "../diagnostics/health.ts";
+import type { FaultCause, Health } from "../diagnostics/health.ts";
 import { Message, type MessageLike, msg, safe } from "../model/message.ts";
 import type { Host } from "../model/cluster/host.ts";
 import { isFull } from "../model/storage/pool.ts";
@@ -27,13 +27,23 @@ export async function reportExhaustion(
   { libc, health, directories }: ExhaustionOptions,
   host: Host,
 ): Promise<void> {
-  const report = (code: "host_memory_low" | "conntrack_full" | "host_disk_full", lack: MessageLike): void => {
+  const report = (
+    code: "host_memory_low" | "conntrack_full" | "host_disk_full",
+    lack: MessageLike,
+    causes: readonly FaultCause[] = [],
+  ): void => {
     if (Message.from(lack).text === "") health.clear(code);
-    else health.report(code, { code, reason: msg`host ${host.def.name} ${lack}` });
+    else health.report(code, { code, reason: msg`host ${host.def.name} ${lack}`, causes });
   };
   report("host_memory_low", safe(memoryLack(host)));
   report("conntrack_full", safe(conntrackLack(libc)));
-  report("host_disk_full", await spaceLack(libc, directories));
+  const lacks = await spaceLacks(libc, directories);
+  const causes = Array.from(
+    lacks,
+    ([key, lack]) => ({ key, reason: msg`host ${host.def.name} has only ${lack}` }),
+  );
+  const all = [...lacks.values()].join(", ");
+  report("host_disk_full", all && `is running out of disk space: it has ${all}`, causes);
 }
 
 function memoryLack({ resources: { memory, memorybudget } }: Host): string {
@@ -51,14 +61,19 @@ function conntrackLack(libc: ExhaustionOptions["libc"]): string {
     : "";
 }
 
-async function spaceLack(libc: ExhaustionOptions["libc"], directories: readonly string[]): Promise<string> {
-  const lacks: string[] = [];
+/** What is left, by directory. */
+async function spaceLacks(
+  libc: ExhaustionOptions["libc"],
+  directories: readonly string[],
+): Promise<ReadonlyMap<string, string>> {
+  const lacks = new Map<string, string>();
   for (const directory of directories) {
     const facts = await libc.fileSystem(directory);
     if (facts === undefined) continue;
     const free = Math.floor(facts.available / MIB);
-    if (isFull({ capacity: facts.capacity / MIB, free })) lacks.push(`${floorSize(free)} in ${directory}`);
-    else if (lacksInodes(facts)) lacks.push(`${facts.inodes?.free} inodes in ${directory}`);
+    if (isFull({ capacity: facts.capacity / MIB, free })) {
+      lacks.set(directory, `${floorSize(free)} in ${directory}`);
+    } else if (lacksInodes(facts)) lacks.set(directory, `${facts.inodes?.free} inodes in ${directory}`);
   }
-  return lacks.length === 0 ? "" : `is running out of disk space: it has ${lacks.join(", ")}`;
+  return lacks;
 }

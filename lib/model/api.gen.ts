@@ -403,6 +403,11 @@ export interface ProblemCause { readonly severity: "critical" | "warning" | "inf
 export interface ProblemError { readonly field: string; readonly message: string; readonly message_fields?: MessageFields | undefined }
 export interface ProblemLibvirt { readonly code: number; readonly domain: number; readonly level: number; readonly message: string }
 export interface ProblemMute { readonly until: number; readonly by: string; readonly note: string }
+export interface ProblemMuteObjectListAnswer { readonly items: readonly ProblemMuteObjectListAnswerItem[] }
+export interface ProblemMuteObjectListAnswerItem { readonly name: string; readonly spec: Readonly<Record<string, unknown>> }
+export interface ProblemMuteOptions { readonly problems: readonly string[]; readonly duration: number; readonly note?: string | undefined }
+export interface ProblemUnmuteOptions { readonly problems: readonly string[] }
+export interface ProblemsMuted { readonly until: number }
 export interface PrometheusTarget { readonly targets: readonly string[]; readonly labels: PrometheusTargetLabels }
 export interface PrometheusTargetLabels { readonly instance: string; readonly arch: string }
 export interface PromoteOptions { readonly point?: string | undefined; readonly name?: string | undefined; readonly networks?: Readonly<Record<string, string>> | undefined; readonly start?: boolean | undefined; readonly keep_stopped?: boolean | undefined; readonly fence?: boolean | undefined; readonly confirm?: boolean | undefined }
@@ -411,7 +416,7 @@ export interface QuotaLimits { readonly vms?: number | undefined; readonly vcpus
 export interface QuotaSpace { readonly disks: number; readonly snapshots: number; readonly backups?: number | undefined; readonly images: number; readonly unmeasured: readonly string[]; readonly ignoressnapshots?: boolean | undefined }
 export interface QuotaUsage { readonly vms: number; readonly vcpus: number; readonly memory: number; readonly disk?: number | undefined }
 export interface Ranking { readonly items: readonly MigrationVerdict[] }
-export interface Ready { readonly ready: boolean; readonly degraded: readonly string[]; readonly elsewhere?: readonly string[] | undefined }
+export interface Ready { readonly ready: boolean; readonly degraded: readonly string[]; readonly elsewhere?: readonly string[] | undefined; readonly unrelated?: readonly string[] | undefined }
 export interface Rebalancing { readonly moves: readonly RebalancingMove[]; readonly before: number; readonly after: number }
 export interface RebalancingLimits { readonly moves?: number | undefined; readonly gain?: number | undefined }
 export interface RebalancingMove { readonly vm: string; readonly name: string; readonly source: string; readonly target: string; readonly live: boolean; readonly sent: number; readonly gain: string }
@@ -482,7 +487,7 @@ export interface SecureBootStatus { readonly state: "off" | "current" | "outdate
 export interface SecureCheck { readonly problems: readonly string[] }
 export interface SecureRequest { readonly token: string; readonly at: string; readonly address: string; readonly hosts: number }
 export interface ServerOverview { readonly vms: readonly ServerOverviewVm[]; readonly problems: readonly ServerOverviewProblem[]; readonly incomplete: string; readonly name: string; readonly local: boolean; readonly error: string }
-export interface ServerOverviewProblem { readonly code: string; readonly severity: "critical" | "warning" | "info"; readonly subject: string; readonly reason: string; readonly since: number }
+export interface ServerOverviewProblem { readonly code: string; readonly severity: "critical" | "warning" | "info"; readonly subject: string; readonly reason: string; readonly since: number; readonly title?: string | undefined; readonly kind?: string | undefined; readonly group?: number | undefined; readonly muted?: boolean | undefined }
 export interface ServerOverviewVm { readonly uuid: string; readonly name: string; readonly host: string; readonly runstate: number; readonly vcpus: number; readonly memory?: number | undefined }
 export interface Snapshot { readonly name: string; readonly description: string; readonly taken: number; readonly parent: string; readonly current: boolean; readonly consistency: Consistency; readonly definition?: boolean | undefined; readonly job?: string | undefined; readonly disks: readonly string[]; readonly physical: number }
 export interface SnapshotJob { readonly selector: SnapshotJobSelector; readonly exclude: readonly string[]; readonly schedule: string; readonly timezone: string; readonly keep: SnapshotJobKeep; readonly enabled: boolean; readonly only: readonly string[]; readonly name: string; readonly since: number; readonly requested: number; readonly id: string; readonly vms: number; readonly next: number }
@@ -831,11 +836,15 @@ export interface Routes {
   "GET /vms/{uuid}/screenshot": { uuid: string; answer: unknown };
   "GET /objects/notify": { answer: NotifyTargetObjectListAnswer };
   "GET /objects/notify/{name}": { name: string; answer: ClusterObject };
+  "GET /objects/mutes": { answer: ProblemMuteObjectListAnswer };
+  "GET /objects/mutes/{name}": { name: string; answer: ClusterObject };
   "GET /notify/targets": { answer: NotifyTargetList };
   "POST /notify/targets": { body: NotifyOptions; answer: NotifyTargetAdded };
   "PUT /notify/targets/{name}": { name: string; body: NotifyUpdate; answer: unknown };
   "DELETE /notify/targets/{name}": { name: string; answer: unknown };
-  "POST /notify/targets/{name}/test": { name: string; answer: NotifyTargetTested };
+  "POST /notify/targets/{name}/test": { name: string; query?: { summary?: boolean }; answer: NotifyTargetTested };
+  "POST /problems/mute": { body: ProblemMuteOptions; answer: ProblemsMuted };
+  "POST /problems/unmute": { body: ProblemUnmuteOptions; answer: unknown };
   "GET /objects/backup-jobs": { answer: BackupJobObjectListAnswer };
   "GET /objects/backup-jobs/{name}": { name: string; answer: ClusterObject };
   "GET /objects/backup-targets": { answer: BackupTargetObjectListAnswer };

@@ -343,6 +343,11 @@ export const PROBLEM_CODES = {
     "Stored record is unreadable",
     msg`Upgrade the host if a later version wrote the file; otherwise inspect it`,
   ],
+  remote_silent: [
+    "warning",
+    "Remote does not answer",
+    msg`Check its power and network; see [virtx remote list]`,
+  ],
   replica_discarded: [
     "warning",
     "A source has deleted its replica",
@@ -417,6 +422,7 @@ export const PROBLEM_CODES = {
     "Shared storage is not responding",
     msg`Check the storage server, and the mount at /vms`,
   ],
+  token_expiring: ["info", "Token expires soon", msg`Extend it with [virtx token update], or revoke it`],
   tpm_not_mirrored: [
     "warning",
     "TPM state is not copied",
@@ -426,6 +432,11 @@ export const PROBLEM_CODES = {
     "warning",
     "Trash entry has an unexpected file",
     msg`Restore or remove the entry; see [virtx trash list]`,
+  ],
+  trust_expiring: [
+    "info",
+    "Trusted certificate expires soon",
+    msg`Give the target its successor with [virtx notify update]`,
   ],
   vault_backups_suspect: [
     "critical",

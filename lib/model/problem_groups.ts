@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Decides which problems are one event to a reader: one row at a terminal or in the web UI, one block of a mail. */
+/** Decides which problems are one event to a reader: one row of a list, or one block of a mail. */
 import { listed } from "../std/listed.ts";
 
 /** What grouping reads of a problem. */
@@ -51,7 +51,9 @@ export function byWording<T extends Groupable>(group: readonly T[]): Group<T>[] 
 /** "vm web1", or "26 VMs". */
 export function subjectsText(group: Group<Groupable>): string {
   const { kind, name } = group[0].subject;
-  return group.length === 1 ? `${kind} ${name}`.trim() : `${group.length} ${PLURALS[kind] ?? "objects"}`;
+  return group.length === 1
+    ? `${kind} ${name}`.trim()
+    : `${group.length} ${PLURALS[kind] ?? (kind === "object" ? "objects" : "problems")}`;
 }
 
 /** "web1, web2 and 24 more". */

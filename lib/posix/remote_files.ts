@@ -385,6 +385,7 @@ export class RemoteFiles implements Responsive, Disposable {
       health.report(cause, {
         code: "storage_unavailable",
         subject: "pool:/vms",
+        cause: "storage",
         reason: reason.replaceAll('"', ""),
         blocking: true,
       })

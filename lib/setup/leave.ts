@@ -39,6 +39,7 @@ const OURS = [
   "sessions.json",
   "objects.json",
   "notifications.json",
+  "token-use.json",
   "storage.json",
   "seen-definitions.json",
   "seen-journal.json",

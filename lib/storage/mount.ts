@@ -328,6 +328,7 @@ export class StorageMount implements Mounted, Disposable {
       health.report(CAUSE, {
         code: "storage_unavailable",
         subject: "pool:/vms",
+        cause: "storage",
         reason: msg`${reason}; running VMs continue`,
         blocking: true,
       })

@@ -151,6 +151,8 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "notify update",
   "notify test",
   "notify delete",
+  "problem mute", // this and the next: unit/features/notifications/daemon_test.ts
+  "problem unmute",
   "secret set", // secrets_test.ts
   "secret list",
   "secret delete",

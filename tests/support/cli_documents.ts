@@ -374,6 +374,11 @@ export const SCENE_CASES = {
   "cluster secure": { file: "lab/readme_test.ts", checks: "0.result=secured" },
   "cluster reboot": { file: "long/drain_test.ts", checks: "0.name" },
   "notify test": { file: "unit/features/notifications/delivery_test.ts", checks: "0.name=ops 0.sender" },
+  "problem mute": { file: "unit/features/notifications/daemon_test.ts", checks: "0.result=muted 0.until" },
+  "problem unmute": {
+    file: "unit/features/notifications/daemon_test.ts",
+    checks: "length=2 0.result=unmuted",
+  },
   "ha evict": { file: "long/features/ha/ha_policies_test.ts", checks: "0.name=db1 0.refusal=" },
   "storage adopt": { file: "long/features/adoption/adoption_test.ts", checks: "0.pool=/vms/ds/images" },
   "storage adopt --dry-run": {

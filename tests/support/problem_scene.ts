@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { Health } from "../../lib/diagnostics/health.ts";
 import { silentLogger as log } from "../../lib/diagnostics/log.ts";
+import { withMutes } from "../../lib/features/notifications/model/mutes.ts";
+import type { Mute } from "../../lib/features/notifications/schema/mutes.ts";
 import type { NotifyTarget } from "../../lib/features/notifications/schema/targets.ts";
 import type { Batch } from "../../lib/features/notifications/server/message.ts";
 import { Notifier } from "../../lib/features/notifications/server/notifier.ts";
@@ -33,6 +35,12 @@ export class Scene {
   readonly batches: Batch[] = [];
   /** Hosts that cannot reach the receiver. */
   blocked: number[] = [];
+  /** The hosts that have sent a summary or a heartbeat, in order. */
+  readonly summaries: number[] = [];
+  readonly heartbeats: number[] = [];
+  /** Beside the one that the filter describes. */
+  otherTargets: Partial<NotifyTarget>[] = [];
+  mutes: readonly Mute[] = [];
   readonly files: string[] = [];
   readonly #digests: number[] = [];
 
@@ -72,18 +80,25 @@ export class Scene {
       local: () => own.read(),
       ask: (uuid) => ask(uuid, ({ own }) => own.read()),
       vmName: String,
+      withMutes: (problems) => withMutes(problems, this.mutes, this.now),
     });
     const target = { name: "ops", id: "t", created: 0, url: "https://hook", to: [], only: [], except: [] };
     const notifier = new Notifier({
       ...common,
-      targets: () => [{ ...target, severity: "warning", ...this.filter }],
+      targets: () =>
+        [this.filter, ...this.otherTargets].map((own) => ({ ...target, severity: "warning", ...own })),
       senders: () => hosts().filter(({ down }) => !down).map(({ uuid }) => uuid).slice(0, 3),
       snapshot: () => list.update(1_000).then(() => list.snapshot()),
       ledgerOf: (uuid, id) => ask(uuid, ({ notifier }) => notifier.ledger(id)),
-      send: (_, batch) =>
-        this.blocked.includes(n)
+      send: ({ id }, batch) =>
+        this.blocked.includes(n) && id === "t"
           ? Promise.reject(new VirtxError("conflict", "refused"))
           : Promise.resolve(void this.batches.push(batch)),
+      sendSummary: () =>
+        this.blocked.includes(n)
+          ? Promise.reject(new VirtxError("conflict", "refused"))
+          : Promise.resolve(this.summaries.push(n)),
+      sendHeartbeat: () => Promise.resolve(void this.heartbeats.push(n)),
       stored: this.files[n],
       save: (text) => Promise.resolve(void (this.files[n] = text)),
     });

@@ -19,8 +19,10 @@ class Handler:
         return "250 OK"
     async def handle_DATA(self, server, session, envelope):
         mail = email.message_from_bytes(envelope.content, policy=email.policy.default)
+        html = mail.get_body(("html",))
         with open("mailbox", "a") as box:
-            print(json.dumps(dict(to=envelope.rcpt_tos, headers=dict(mail), text=mail.get_content(),
+            print(json.dumps(dict(to=envelope.rcpt_tos, headers=dict(mail), text=mail.get_body(("plain",)).get_content(),
+                html=html.get_content() if html else "",
                 isLoggedIn=bool(session.authenticated), helo=session.host_name)), file=box)
         return "250 OK"
 def check(server, session, envelope, mechanism, data):
@@ -40,6 +42,8 @@ interface Mail {
   readonly to: readonly string[];
   readonly headers: Readonly<Record<string, string>>;
   readonly text: string;
+  /** Empty if it has only text. */
+  readonly html: string;
   readonly isLoggedIn: boolean;
   readonly helo: string;
 }

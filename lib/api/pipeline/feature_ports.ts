@@ -62,6 +62,13 @@ export interface GuestPorts {
   connect(vm: string, port: number): Promise<Deno.TcpConn>;
 }
 
+/** A mail with both of its bodies. */
+export interface SummaryMail {
+  readonly subject: string;
+  readonly text: string;
+  readonly html: string;
+}
+
 /** What routes ask of features. */
 export interface ApiPorts {
   networks?: NetworkPermissions;
@@ -72,6 +79,8 @@ export interface ApiPorts {
   signOut?: (exchange: Exchange) => Promise<MessageLike | undefined>;
   /** Whether this cluster pulls the backups of another, which must then have no way into it. */
   isVault?: () => Promise<boolean>;
+  /** Sums up the past week. It lists all backups, which may take minutes. */
+  weeklySummary?: (signal: AbortSignal) => Promise<SummaryMail>;
   /** A VM's HA policy, which its export carries. */
   haPolicyOf?: (vm: string) => Promise<OwnerPolicy | undefined>;
   /** Opens the BMC of a machine. Each call first makes sure that the device belongs to that machine. */

@@ -54,7 +54,8 @@ const CONFINED = `
   VmCreate VmLaunch VmBatch BatchControl VmImportOva OvaGet OperationCancel TrashRestore TrashUndo
   UploadGet UploadPut UploadDelete UploadPrune ImageAdd ImageDelete StackLock StackLockRenew StackUnlock
   BackupVerify BackupExtents BackupTest BackupScreenshot BackupConfig BackupData BackupRestore
-  PortForwardCreate PortForwardSet PortForwardDelete BackupDelete BackupFold`;
+  PortForwardCreate PortForwardSet PortForwardDelete BackupDelete BackupFold
+  ProblemMute ProblemUnmute`;
 
 /** Their answers have no VMs, except in totals and messages. See also network_routes.ts. */
 const WITHOUT_VMS = `
@@ -96,7 +97,11 @@ const FILTERS: Readonly<Record<string, NonNullable<PrivacyRule["json"]>>> = {
   }),
   ProblemList: ({ items }: ClusterProblemList, view) => ({
     items: items.filter(({ subject }) => subject.kind === "vm" && view.hasVm(subject.uuid))
-      .map(({ objects: _, ...problem }) => problem),
+      .map(({ objects: _, muted, ...problem }) => ({
+        ...problem,
+        // An administrator's note may name other teams.
+        ...muted && { muted: view.isUser(muted.by) ? muted : { ...muted, by: "", note: "" } },
+      })),
   }),
   HostFigures: (figures: HostFigures, view) => ({
     ...figures,

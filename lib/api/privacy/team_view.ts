@@ -41,6 +41,10 @@ export class TeamView {
     return vm !== undefined && isInScope(vm, this.#scope);
   }
 
+  isUser(name: string): boolean {
+    return name === this.#user;
+  }
+
   /** Whether a tag marks the VMs of another team. */
   isOthersTag({ name, value }: CustomField): boolean {
     return name === this.#scope.custom?.name && value !== this.#scope.custom.value;

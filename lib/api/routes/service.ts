@@ -23,6 +23,8 @@ export interface Readiness {
   readonly degraded: readonly string[];
   /** The entries of `degraded` that are faults of other hosts. The list of hosts shows these as well. */
   readonly elsewhere?: readonly string[];
+  /** The entries of `degraded` that have no bearing on whether the hosts agree. */
+  readonly unrelated?: readonly string[];
 }
 
 export interface ServiceOptions {
@@ -45,6 +47,9 @@ const ReadySchema = z.object({
   ),
   elsewhere: z.array(z.string()).optional().describe(
     "The entries of degraded that are faults of other hosts. The conditions in HostList show these as well",
+  ),
+  unrelated: z.array(z.string()).optional().describe(
+    "The entries of degraded that have no bearing on whether the hosts agree",
   ),
 }).openapi("Ready");
 const LogLevelSchema = z.strictObject({ level: z.enum(LOG_LEVELS) }).openapi("LogLevelOption");
@@ -78,11 +83,18 @@ export function addServiceOperations(
     answers: { 200: { description: "virtxd is ready", schema: ReadySchema } },
     failures: ["unavailable"],
   }, ({ exchange }) => {
-    const { ready, reasons, degraded, elsewhere = [] } = o.readiness();
+    const { ready, reasons, degraded, elsewhere = [], unrelated = [] } = o.readiness();
     const { principal } = exchange;
     const seesAll = principal !== undefined && !visibleHosts(principal) && !privateScope(principal);
     if (ready && !seesAll) return respondJson(200, { ready, degraded: [] });
-    if (ready) return respondJson(200, { ready, degraded, ...(elsewhere.length > 0 && { elsewhere }) });
+    if (ready) {
+      return respondJson(200, {
+        ready,
+        degraded,
+        ...(elsewhere.length > 0 && { elsewhere }),
+        ...(unrelated.length > 0 && { unrelated }),
+      });
+    }
     // Returned rather than thrown, since an answer "not ready" is no failed request and need not be logged.
     const why = seesAll
       ? [...reasons, ...degraded].join("; ")

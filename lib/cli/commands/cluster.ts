@@ -33,8 +33,8 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     description:
       "Asks each active host directly for its lists of hosts and VMs and for its storage, and shows " +
       "the differences. What changed in the meantime is checked again. Exits with 1 if the hosts " +
-      "disagree, if a host cannot be asked, or if one reports a problem, for example that two hosts " +
-      "have the same VM.",
+      "disagree, if a host cannot be asked, or if one reports a conflict, for example that two hosts " +
+      "have the same VM. For other problems, use virtx cluster status.",
     flags: [
       {
         name: "addresses",

@@ -8,7 +8,8 @@ export const PROBLEM_COMMANDS: readonly Command[] = [
   {
     path: ["problem", "list"],
     summary: "List the problems of the whole cluster, with remedies",
-    description: "Exits with 0 even if there are problems. For a health check, use virtx cluster status.",
+    description: "At a terminal, problems with one cause share a row; -o wide lists each. " +
+      "Exits with 0 even if there are problems. For a health check, use virtx cluster status.",
     flags: [{ ...SEVERITY, summary: "Only this severity and worse" }, ALL_PROFILES_FLAG],
     examples: [{ command: "virtx problem list", summary: "The worst first" }],
     load: () => import("../run/problem_list.ts").then(withAllProfiles),

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { NOTIFY_COMMANDS } from "./cli/commands.ts";
+import { MUTE_COMMANDS, NOTIFY_COMMANDS } from "./cli/commands.ts";
 import type { CliFeature } from "../../cli/extension/feature.ts";
 
 export const NOTIFICATIONS_CLI: CliFeature = {
@@ -9,4 +9,5 @@ export const NOTIFICATIONS_CLI: CliFeature = {
     commands: NOTIFY_COMMANDS,
     before: "event",
   }],
+  commands: MUTE_COMMANDS,
 };

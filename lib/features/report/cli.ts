@@ -2,7 +2,7 @@
 /**
  * The report: what would survive of each VM, and who could destroy the rest.
  *
- * It has no server side. client/facts.ts asks the routes of backups, targets, vaults, replicas and logins,
+ * No route serves it. client/facts.ts asks the routes of backups, targets, vaults, replicas and logins,
  * model/report.ts draws the conclusions, and model/page.ts prints them. A route that fails makes its part
  * unknown.
  */

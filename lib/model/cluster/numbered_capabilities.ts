@@ -11,4 +11,5 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   "vault_selection",
   "account_controls",
   "checked_visits",
+  "problem_mutes",
 ];

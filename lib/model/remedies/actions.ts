@@ -10,6 +10,7 @@ export type OperandKind =
   | "backup-targets"
   | "networks"
   | "notify"
+  | "tokens"
   | "users"
   | "vaults";
 
@@ -100,6 +101,8 @@ export const REMEDY_ACTIONS = {
   "storage offer": ["admin"],
   "storage wipe": ["admin"],
   "support-bundle": ["admin"],
+  "token create": ["admin"],
+  "token update": ["admin", "tokens"],
   "trash empty": ["admin"],
   "trash empty --all": ["admin"],
   "trash list": ["viewer"],

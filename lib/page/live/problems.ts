@@ -33,8 +33,3 @@ export function ownProblems(): readonly ClusterProblem[] {
     return !cluster.isTeam || vm && cluster.isOwn(vm);
   }) ?? [];
 }
-
-/** Groups the problems that share a line, because they are of one kind. */
-export function mergedProblems(problems: readonly ClusterProblem[]): readonly ClusterProblem[][] {
-  return [...Map.groupBy(problems, ({ code, severity }) => `${code} ${severity}`).values()];
-}

@@ -15,6 +15,7 @@ import { ISCSI } from "../objects/luns.tsx";
 import { OFFER_FILES } from "../objects/offers.tsx";
 import { ADD_POOL, allowLuns } from "../objects/pools.tsx";
 import { SET_SSO } from "../objects/sso.tsx";
+import { ADD_TOKEN } from "../objects/tokens.tsx";
 import type { RemedyControl, RemedyControls } from "../parts/remedy_control.ts";
 import { goToOffer } from "../parts/wanted_offer.ts";
 import { enrollCas } from "../screens/secure_boot_note.tsx";
@@ -88,6 +89,8 @@ export const CORE_CONTROLS: RemedyControls = {
   "storage list": screen("Pools", POOLS),
   "storage offer": form(OFFER_FILES),
   "storage wipe": poolButton("Wipe LUN", "Wipe"),
+  "token create": form(ADD_TOKEN),
+  "token update": rowButton("Edit token", "access/tokens", "Edit"),
   "trash empty": rowButton("Delete from the trash", "storage/trash", "Delete"),
   "trash empty --all": listButton("Empty trash", "storage/trash"),
   "trash list": screen("Trash", "storage/trash"),

@@ -4,18 +4,20 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { ClusterProblem } from "../../model/api.gen.ts";
 import { Message, messageAt, msg } from "../../model/message.ts";
+import { byWording, type Group, groupProblems, subjectNames } from "../../model/problem_groups.ts";
 import { listed } from "../../std/listed.ts";
-import { mergedProblems } from "../live/problems.ts";
 import { Advice } from "../parts/advice.tsx";
 import { Ago, Card } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { Badge, capitalised, HostLink, VmLink } from "../parts/states.tsx";
 import type { Concern, ProblemsProps } from "./concern.ts";
+import { MuteButton, MuteNote } from "./problem_mutes.tsx";
 
 const TONES = { critical: "bad", warning: "warn", info: "off" } as const;
 const SEVERITIES = Object.keys(TONES);
 const LINES_SHOWN = 5;
 const SUBJECTS_NAMED = 4;
+const REASONS_SHOWN = 3;
 const MEMBERS_PER_PAGE = 20;
 
 /** The worst come first. @param vm the VM whose page this is, which the lines need not name */
@@ -23,18 +25,26 @@ export function ProblemList(
   { problems, concerns, vm }: ProblemsProps & { readonly vm?: string },
 ): JSX.Element {
   const [showsAll, setShowsAll] = useState(false);
-  const groups = vm ? problems.map((problem) => [problem]) : mergedProblems(problems);
+  const groups = vm ? problems.map((problem) => [problem] as const) : groupProblems(problems);
   const lines = [
-    ...groups.flatMap(([first, ...others]) =>
-      first === undefined ? [] : {
+    ...groups.map((group) => {
+      const [first] = group;
+      return {
         severity: first.severity,
-        line: others.length > 0
-          ? <MergedLine key={first.code + first.severity} first={first} all={[first, ...others]} />
+        isMuted: first.muted !== undefined,
+        line: group.length > 1
+          ? <MergedLine key={`all ${first.id}`} all={group} />
           : <ProblemLine key={first.id} problem={first} hidesSubject={!!vm && first.subject.uuid === vm} />,
-      }
-    ),
-    ...concerns.map((one) => ({ severity: one.severity, line: <ConcernLine key={one.id} {...one} /> })),
-  ].sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+      };
+    }),
+    ...concerns.map((one) => ({
+      severity: one.severity,
+      isMuted: false,
+      line: <ConcernLine key={one.id} {...one} />,
+    })),
+  ].sort((a, b) =>
+    Number(a.isMuted) - Number(b.isMuted) || SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity)
+  );
   const more = !showsAll && lines.length > LINES_SHOWN &&
     <button type="button" class="link" onClick={() => setShowsAll(true)}>All {lines.length} problems</button>;
   return (
@@ -46,10 +56,12 @@ export function ProblemList(
   );
 }
 
-function Severity({ severity }: Pick<Concern, "severity">): JSX.Element {
+function Severity(
+  { severity, isMuted = false }: Pick<Concern, "severity"> & { readonly isMuted?: boolean },
+): JSX.Element {
   return (
     <span>
-      <Badge tone={TONES[severity]} text={severity} />
+      <Badge tone={isMuted ? "off" : TONES[severity]} text={isMuted ? "muted" : severity} />
     </span>
   );
 }
@@ -78,13 +90,13 @@ function ProblemLine(
     readonly isMember?: boolean;
   },
 ): JSX.Element {
-  const { title, code, severity, since, subject, hosts } = problem;
+  const { title, code, severity, since, subject, hosts, causes = [] } = problem;
   const [isOpen, setOpen] = useState(false);
   const reason = messageAt(problem, "reason");
   const remedy = messageAt(problem, "remedy");
   return (
     <li data-code={code}>
-      {isMember ? <span /> : <Severity severity={severity} />}
+      {isMember ? <span /> : <Severity severity={severity} isMuted={!!problem.muted} />}
       <div>
         <p class="about">
           <button type="button" class="title" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
@@ -104,8 +116,15 @@ function ProblemLine(
             {...!isOpen && { part: "sentence" }}
           />
         </p>
+        <MuteNote problem={problem} />
         {isOpen && (
           <>
+            {causes.length > 1 && causes.map((cause) => (
+              <p key={cause.id} class="hint">
+                <Ago time={cause.since} />:{" "}
+                <Advice text={messageAt(cause, "reason")} about={subject} part="sentence" />
+              </p>
+            ))}
             {remedy.text && (
               <p>
                 <Advice text={msg`${remedy}.`} about={subject} />
@@ -115,6 +134,7 @@ function ProblemLine(
               Found {since !== undefined && <Ago time={since} />} on {listed(hosts.map(({ name }) => name))} ·
               {" "}
               <code>{code}</code>
+              <MuteButton problems={[problem]} />
             </p>
           </>
         )}
@@ -137,16 +157,18 @@ function asSentence(message: Message, subject: string): Message {
   return isName ? message : new Message(capitalised(text), message);
 }
 
-/** Problems of one kind. It opens to a line for each, since each has its own cause and button. */
+/** Problems with one cause. It opens to a line for each, since each has its own button. */
 function MergedLine(
-  { first, all }: { readonly first: ClusterProblem; readonly all: readonly ClusterProblem[] },
+  { all }: { readonly all: Group<ClusterProblem> },
 ): JSX.Element {
+  const [first] = all;
+  const wordings = byWording(all);
   const [shown, setShown] = useState(0);
   const subjects = [...new Map(all.map(({ subject }) => [subject.uuid ?? subject.name, subject]))];
   return (
     <>
       <li data-code={first.code}>
-        <Severity severity={first.severity} />
+        <Severity severity={first.severity} isMuted={!!first.muted} />
         <div>
           <strong>{first.title ?? first.code}</strong>
           <p class="brief">
@@ -158,6 +180,23 @@ function MergedLine(
             ))}
             {subjects.length > SUBJECTS_NAMED && ` and ${subjects.length - SUBJECTS_NAMED} more`}
           </p>
+          {wordings.slice(0, REASONS_SHOWN).map((same) => (
+            <p key={same[0].id} class="brief">
+              {wordings.length > 1 && `${subjectNames(same, 1)}: `}
+              <Advice
+                text={asSentence(messageAt(same[0], "reason"), same[0].subject.name)}
+                about={same[0].subject}
+                part="sentence"
+              />
+            </p>
+          ))}
+          <MuteNote problem={first} />
+          {shown > 0 && (
+            <p class="hint">
+              <code>{first.code}</code>
+              <MuteButton problems={all} />
+            </p>
+          )}
         </div>
         <span class="remedies">
           <button

@@ -4,7 +4,7 @@ import type { ProblemCode } from "../../model/problem_codes.ts";
 import { msg } from "../../model/message.ts";
 
 /** The most VMs with a problem of one code that a host names. It can only report so many in all. */
-const NAMED_MAX = 20;
+export const NAMED_MAX = 1_000;
 
 /** Reports scheduled work that does not happen, which may concern all VMs of a host at once. */
 export class GapReports {
@@ -22,7 +22,8 @@ export class GapReports {
         all[NAMED_MAX]?.[1].reason
       }`;
       const objects = [...new Set(all.slice(NAMED_MAX).flatMap(([, fault]) => fault.objects ?? []))];
-      named.set("more", { code, ...objects.length > 0 && { objects }, reason });
+      const causes = all.slice(NAMED_MAX).map(([key, { reason }]) => ({ key, reason }));
+      named.set("more", { code, ...objects.length > 0 && { objects }, reason, causes });
     }
     for (const key of this.#reported.get(code) ?? []) if (!named.has(key)) health?.clear(`${code} ${key}`);
     for (const [key, fault] of named) health?.report(`${code} ${key}`, fault);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
-import { msg } from "../../model/message.ts";
+import { joined, msg } from "../../model/message.ts";
 import type { FaultCause, Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
@@ -129,7 +129,7 @@ export class UnrecordedDisks {
     }
     const more = contested.length > NAMED_MAX ? msg`; and ${contested.length - NAMED_MAX} more` : "";
     const reason = msg`disks belong to several VMs, which destroy them if they run at the same time: ${
-      contested.slice(0, NAMED_MAX).map(({ reason }) => reason).join("; ")
+      joined(contested.slice(0, NAMED_MAX).map(({ reason }) => reason), "; ")
     }${more}`;
     if (health.report(CAUSE, { code: "disk_shared", reason, causes: contested })) {
       log.error("VMs have the same disks", { reason: String(reason) });

@@ -137,6 +137,8 @@ const LINES = [
   "notify update ops --severity critical",
   "notify test ops",
   "notify delete ops",
+  `POST /problems/mute {"problems":["vm_crashed:vm:$lost"],"duration":60} => not_found`,
+  `POST /problems/unmute {"problems":["vm_crashed:vm:$lost"]}`,
   "backup target add far $dir/far --password-file $dir/password",
   // Another cluster's backups.
   "POST /backup-targets/far/adopt {} => no_such_backup",

@@ -20,6 +20,7 @@ const WITHOUT_ASSOCIATIONS: Readonly<Record<string, string>> = {
   isolation: "the mark is part of the domain's XML",
   launch: "it only creates VMs",
   notifications: "its targets select problems, not VMs",
+  report: "it only reads",
   search: "it only reads",
   snapshot_files: "it only reads",
   snapshot_list: "it only reads",

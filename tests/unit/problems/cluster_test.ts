@@ -6,7 +6,7 @@ import type { ErrorKind } from "../../../lib/model/error.ts";
 import { ByteReader, ByteWriter } from "../../../lib/wire/bytes.ts";
 import { HostReportSchema, NO_FAULTS, readReport, writeReport } from "../../../lib/wire/host_report.ts";
 import { problemsOfObject, problemsText } from "../../../lib/client/object_problems.ts";
-import { GapReports } from "../../../lib/scheduler/jobs/gap_reports.ts";
+import { GapReports, NAMED_MAX } from "../../../lib/scheduler/jobs/gap_reports.ts";
 import { Scene } from "../../support/problem_scene.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
 
@@ -170,8 +170,8 @@ Deno.test("a job's problems are found on any host, also among those that are onl
   });
   const faults = [
     late(0, "hourly"),
-    ...Array.from({ length: 30 }, (_, vm) => late(vm, "daily")),
-    late(99, "weekly"),
+    ...Array.from({ length: NAMED_MAX + 10 }, (_, vm) => late(vm, "daily")),
+    late(9_999, "weekly"),
   ];
   new GapReports(scene.at(1).health).replace(
     "backup_late",
@@ -183,7 +183,7 @@ Deno.test("a job's problems are found on any host, also among those that are onl
     ["hourly", "daily", "weekly", "monthly"].map((job) =>
       problemsText(problemsOfObject(problems, `backup-jobs/${job}`))
     ),
-    ["Backup is overdue", "Backup is overdue (20)", "Backup is overdue", "none reported"],
+    ["Backup is overdue", `Backup is overdue (${NAMED_MAX})`, "Backup is overdue", "none reported"],
   );
   assert.equal(problemsText(problemsOfObject(undefined, "backup-jobs/daily")), "unknown");
 });

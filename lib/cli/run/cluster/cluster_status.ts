@@ -155,7 +155,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       ? [["CA rotation", recertificationText(recertification, context.now()), "yellow"] as const]
       : [],
     ...amiss.map(({ reason }) => ["Problem", sanitize(reason), "red"] as const),
-    ...problemLines(problems),
+    ...problemLines(problems, context.out.isTerminal),
     ["Running", counted(status.operations, "operation")],
     ...status.silent.length > 0 ? [["No answer from", status.silent.join(", "), "yellow"] as const] : [],
   ];

@@ -71,7 +71,7 @@ interface Asked {
 interface Comparison {
   readonly lists: readonly HostLists[];
   readonly silent: readonly { readonly address: string; readonly reason: string }[];
-  /** What hosts report as wrong, such as a VM that is defined on two hosts. */
+  /** What hosts report against their agreement, such as a VM that is defined on two hosts. */
   readonly faults: readonly { readonly address: string; readonly fault: string }[];
   readonly differences: readonly Disagreement[];
 }
@@ -88,7 +88,9 @@ async function compare(asked: readonly Asked[]): Promise<Comparison> {
         cluster.faults(query),
       ]);
       lists.push({ address, hosts, vms });
-      faults.push(...told.map(({ reason }) => ({ address, fault: reason })));
+      faults.push(
+        ...told.filter(({ isUnrelated }) => !isUnrelated).map(({ reason }) => ({ address, fault: reason })),
+      );
     } catch (error) {
       silent.push({ address, reason: errorMessage(error) });
     }

@@ -15,6 +15,56 @@ const FORMAT: Flag = {
   summary: "The body of a webhook (default: generic, except at the URLs of Slack and Discord)",
 };
 
+const REMIND: Flag = {
+  name: "remind",
+  value: "<time>",
+  summary: "Repeat open critical problems this often, or off (default: 1d for mail)",
+};
+const SUMMARY: Flag = {
+  name: "summary",
+  value: "<state>",
+  choices: ["on", "off"],
+  summary: "Mail a summary each Monday (default: on)",
+};
+const HEARTBEAT: Flag = {
+  name: "heartbeat",
+  value: "<time>",
+  summary: "Send nothing, but call the URL this often while a host can notify",
+};
+const PROBLEMS = {
+  name: "problem",
+  summary: "An ID, CODE:NAME, or a code for all problems that have it now",
+  kind: "word",
+  many: true,
+} as const;
+
+export const MUTE_COMMANDS: readonly Command[] = [
+  {
+    path: ["problem", "mute"],
+    summary: "Pause the notifications and reminders of problems",
+    description:
+      "A muted problem stays listed, and changes no exit code. The mute ends early if the problem gets more " +
+      "severe, or gets a new cause.",
+    arguments: [PROBLEMS],
+    flags: [
+      { name: "for", value: "<time>", summary: "How long, at most 366d (default: 1d)" },
+      { name: "note", value: "<text>", summary: "Why; it is shown with the problem" },
+    ],
+    examples: [{
+      command: "virtx problem mute pool_filling:/vms --for 7d --note ordered",
+      summary: "For a week",
+    }],
+    load: () => import("./problem_mute.ts").then(({ mute }) => ({ run: mute })),
+  },
+  {
+    path: ["problem", "unmute"],
+    summary: "End the mutes of problems",
+    arguments: [PROBLEMS],
+    examples: [{ command: "virtx problem unmute pool_filling", summary: "Of all pools" }],
+    load: () => import("./problem_mute.ts").then(({ unmute }) => ({ run: unmute })),
+  },
+];
+
 export const NOTIFY_COMMANDS: readonly Command[] = [
   {
     path: ["notify", "add"],
@@ -43,6 +93,9 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
         summary: "Only these problem codes, such as 'backup_*'",
       },
       { name: "except", value: "<code>", repeat: true, summary: "Not these problem codes" },
+      REMIND,
+      SUMMARY,
+      HEARTBEAT,
     ],
     examples: [
       { command: "virtx notify add ops smtp://mail.example.org --to ops@example.org", summary: "By mail" },
@@ -80,6 +133,9 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Not these problem codes; none: no exceptions",
       },
+      { ...REMIND, summary: "Repeat open critical problems this often, or off" },
+      { ...SUMMARY, summary: "Mail a summary each Monday" },
+      { ...HEARTBEAT, summary: "How often a heartbeat is called" },
     ],
     examples: [{ command: "virtx notify update ops --severity critical", summary: "Send less" }],
     load: () => import("./notify_update.ts"),
@@ -94,6 +150,7 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
     path: ["notify", "test"],
     summary: "Send a test notification",
     arguments: [{ name: "name", summary: "The target", kind: "word" }],
+    flags: [{ name: "summary", summary: "Mail the weekly summary instead" }],
     examples: [{ command: "virtx notify test ops", summary: "Fails unless the receiver accepts it" }],
     load: () => import("./notify_check.ts"),
   },

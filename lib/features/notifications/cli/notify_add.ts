@@ -6,6 +6,7 @@ import { readText } from "../../../cli/changes/text_input.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
+import { scheduleIn } from "./schedule_flags.ts";
 
 /** `notify add`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -27,6 +28,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     severity: input.string("severity") as Severity | undefined,
     only: list("only"),
     except: list("except"),
+    ...scheduleIn(input),
   };
   const { key = null } = await cluster.call("POST /notify/targets", { body });
   const next = key ? `its signing key, shown only once, is ${key}` : `try it with virtx notify test ${name}`;

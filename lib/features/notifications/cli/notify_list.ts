@@ -3,6 +3,7 @@ import { problemsIfKnown, withProblems } from "../../../cli/views/object_problem
 import type { NotifyTarget } from "../../../model/api.gen.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
+import { span } from "../../../cli/output/human.ts";
 import type { View } from "../../../cli/output/printer.ts";
 
 /** `notify list`. */
@@ -19,6 +20,7 @@ export async function run({ cluster, printer, err, options }: Context): Promise<
       { heading: "EXCEPT", text: ({ except }) => except.join(", ") || "-", minWidth: 6 },
       { heading: "SENDERS", text: () => senders.join(", "), wide: true },
       { heading: "FORMAT", text: (target) => formatOf(target) ?? "-", wide: true },
+      { heading: "ALSO", text: extrasOf, terminalOnly: true, spare: 1 },
     ],
     record(target) {
       const { name, url, to, from = null, user = null, plaintext = false, severity, only, except } = target;
@@ -34,6 +36,9 @@ export async function run({ cluster, printer, err, options }: Context): Promise<
         except,
         senders,
         format: formatOf(target),
+        remind: target.remind || null,
+        summary: target.summary ?? false,
+        heartbeat: target.heartbeat ?? null,
       };
     },
   };
@@ -44,6 +49,15 @@ export async function run({ cluster, printer, err, options }: Context): Promise<
     await printer.list(withProblems(view, problems, ({ name }) => `notify/${name}`), items);
   }
   return ExitCode.ok;
+}
+
+function extrasOf({ remind, summary, heartbeat }: NotifyTarget): string {
+  const extras = [
+    heartbeat && `heartbeat ${span(1_000 * heartbeat)}`,
+    remind && `remind ${span(1_000 * remind)}`,
+    summary && "summary",
+  ];
+  return extras.filter(Boolean).join(", ") || "-";
 }
 
 /** Null for mail. */

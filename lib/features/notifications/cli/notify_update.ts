@@ -5,6 +5,7 @@ import { readText } from "../../../cli/changes/text_input.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
+import { scheduleIn } from "./schedule_flags.ts";
 
 /** `notify update`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -21,6 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     severity: input.string("severity"),
     only: listIn(input, "only"),
     except: listIn(input, "except"),
+    ...scheduleIn(input),
   };
   requireChange(body, "--severity");
   await cluster.call("PUT /notify/targets/{name}", { name, body });

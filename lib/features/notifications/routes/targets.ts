@@ -97,17 +97,27 @@ export function addNotifyOperations(
     kind: NOTIFY_TARGETS,
   }, ({ name }, mode) => change((all) => all.delete(name, mode)));
 
-  endpoints.add({
-    ...common,
-    id: "NotifyTest",
-    method: "post",
-    path: `${path}/{name}/test`,
-    summary: "Send a test notification",
-    answers: { 200: { description: "The receiver accepted it", schema: TestedSchema } },
-    at: () => senders()[0]?.uuid,
-    failures: ["not_found", "conflict"],
-    dryRun: async ({ name }) => await (await targets()).get(name),
-  }, async ({ name }) => respondJson(200, { sender: await (await targets()).test(name) }));
+  endpoints.add(
+    {
+      ...common,
+      id: "NotifyTest",
+      method: "post",
+      path: `${path}/{name}/test`,
+      summary: "Send a test notification",
+      query: z.object({
+        summary: z.enum(["true", "false"]).optional().describe(
+          "Send the weekly summary instead; only for mail",
+        ),
+      }),
+      answers: { 200: { description: "The receiver accepted it", schema: TestedSchema } },
+      // The summary may take longer than one host waits for another.
+      at: ({ query }) => query.summary === "true" ? undefined : senders()[0]?.uuid,
+      failures: ["not_found", "conflict"],
+      dryRun: async ({ name, query }) => await (await targets()).testable(name, query.summary === "true"),
+    },
+    async ({ name, query }) =>
+      respondJson(200, { sender: await (await targets()).test(name, { summary: query.summary === "true" }) }),
+  );
 
   endpoints.add({
     id: "NotifyLedger",

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { bySeverity, type Severity } from "../../../model/problem_codes.ts";
+import { bySeverity, type ProblemCode, type Severity } from "../../../model/problem_codes.ts";
 import { isWebhook, matchesCode, type NotifyTarget } from "../schema/targets.ts";
 
 /** Advice that is mailed like a warning, because something stops working if nobody reads it. */
-const MAILED_ADVICE: ReadonlySet<string> = new Set<string>(["token_expiring"]);
+const MAILED_ADVICE: ReadonlySet<string> = new Set<ProblemCode>(["token_expiring", "trust_expiring"]);
 
 /** Whether a target's filters let a problem, or a cause with that severity, through. */
 export function isWanted(target: NotifyTarget, code: string, severity: Severity): boolean {

@@ -3,15 +3,17 @@ import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import type { PeerCertificate } from "node:tls";
 import { createTransport } from "nodemailer";
+import type { SummaryMail } from "../../../api/pipeline/feature_ports.ts";
 import { trustedAuthorities } from "../../../posix/outside_client.ts";
 import { isIP, nodeNet, nodeTls } from "../../../std/node_network.ts";
+import { oneLine } from "../../../std/one_line.ts";
 import type { NotifyTarget } from "../schema/targets.ts";
 import { type Batch, mailText, summaryOf } from "./message.ts";
 
 /** Sends one mail. Returns a warning if the server refused some of the recipients. */
 export async function sendMail(
   { url, to, from, user, plaintext = false, ca }: NotifyTarget,
-  batch: Batch,
+  content: Batch | SummaryMail,
   { sender, secret, signal }: {
     readonly sender: string;
     readonly secret: string;
@@ -39,8 +41,9 @@ export async function sendMail(
     }).sendMail({
       from: { name: "virtxd", address: from ?? to[0] ?? "" },
       to: to.map((address) => ({ name: "", address })),
-      subject: literal(summaryOf(batch)),
-      text: mailText(batch, sender),
+      ..."notices" in content
+        ? { subject: literal(summaryOf(content)), text: mailText(content, sender) }
+        : { ...content, subject: literal(oneLine(content.subject)) },
       headers: { "Auto-Submitted": "auto-generated" },
     });
     const aborted = once(signal, "abort").then(() => Promise.reject(signal.reason));

@@ -10,6 +10,7 @@ import {
 } from "../../../model/problem_groups.ts";
 import type { ClusterProblem, ProblemCause } from "../../../wire/problem_list.ts";
 import { listed } from "../../../std/listed.ts";
+import { oneLine } from "../../../std/one_line.ts";
 import type { Notice } from "./outbox.ts";
 
 /** What one mail names at most: blocks, and in each block subjects and reasons. */
@@ -177,11 +178,6 @@ function reasonLines(label: string, reasons: readonly News[], hasManySubjects: b
   const max = hasManySubjects ? REASONS_MAX : NAMES_MAX;
   const shown = texts.length > max ? [...texts.slice(0, max), `and ${texts.length - max} more`] : texts;
   return shown.map((text, at) => `${at === 0 ? label : " ".repeat(label.length)} ${text}`);
-}
-
-/** Keeps a name or a reason from forging or reordering lines. */
-export function oneLine(text: string): string {
-  return text.toWellFormed().replace(/[\p{Cc}\p{Zl}\p{Zp}\p{Bidi_Control}]+/gu, " ");
 }
 
 function hash(parts: readonly unknown[]): string {

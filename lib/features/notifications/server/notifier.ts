@@ -11,6 +11,9 @@ import type { Timers } from "../../../std/timers.ts";
 import { isForPeople, type Ledger, type NotifyTarget } from "../schema/targets.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Snapshot } from "../../../problems/problem_list.ts";
+import { isWanted } from "./filter.ts";
+import { Heartbeats } from "./heartbeats.ts";
+import { Summaries } from "./summaries.ts";
 import type { Batch } from "./message.ts";
 import { entryOf, Outbox, StoredOutbox } from "./outbox.ts";
 
@@ -33,6 +36,8 @@ export interface NotifierOptions {
   readonly ledgerOf: (host: string, target: string) => Promise<Ledger>;
   /** Resolves with a warning if only some recipients got it. */
   readonly send: (target: NotifyTarget, batch: Batch) => Promise<string | undefined>;
+  readonly sendSummary: (target: NotifyTarget) => Promise<unknown>;
+  readonly sendHeartbeat: (target: NotifyTarget) => Promise<void>;
   /** What `save` was last given. */
   readonly stored: string | undefined;
   readonly save: (text: string) => Promise<void>;
@@ -57,16 +62,34 @@ export class Notifier implements AsyncDisposable {
   readonly #channels = new Map<string, Channel>();
   readonly #stored: Record<string, z.output<typeof StoredOutbox>>;
   readonly #saves = new Coalescer<void>(() => this.#save());
+  readonly #heartbeats: Heartbeats;
+  readonly #summaries: Summaries;
+  /** The ID of the target behind each reported failure. */
+  readonly #failing = new Map<string, string>();
 
   constructor(options: NotifierOptions) {
     this.#o = options;
     const { data } = z.record(z.string(), StoredOutbox).safeParse(parseIfJson(options.stored ?? "{}"));
     if (!data) options.log.warn("the notification queue is damaged, and starts empty");
     this.#stored = data ?? {};
+    this.#heartbeats = new Heartbeats({
+      ...options,
+      call: options.sendHeartbeat,
+      report: (target, reason) => this.#report(target, reason, "heartbeat"),
+    });
+    this.#summaries = new Summaries({
+      ...options,
+      send: options.sendSummary,
+      catchUp: (outbox) => this.#catchUp(outbox),
+      report: (target, reason) => this.#report(target, reason, "summary"),
+    });
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.#channels.values().map(({ delivery }) => delivery));
+    await this.#heartbeats[Symbol.asyncDispose]();
+    await this.#summaries[Symbol.asyncDispose]();
+    await this.#saves.run();
   }
 
   /** What this host knows to have reached the target with this ID. */
@@ -76,10 +99,11 @@ export class Notifier implements AsyncDisposable {
 
   /** Queues what has changed, and starts the deliveries that are due. */
   async step(): Promise<void> {
-    const { self, senders, clock, timers, health } = this.#o;
-    const targets = new Map(Array.from(this.#o.targets(), (target) => [target.id, target]));
-    for (const id of this.#channels.keys()) {
-      if (!targets.has(id) && this.#channels.delete(id)) health.clear(id);
+    const { self, senders, clock, timers } = this.#o;
+    const all = [...this.#o.targets()];
+    const targets = new Map(all.filter(({ heartbeat }) => !heartbeat).map((target) => [target.id, target]));
+    for (const [id, { outbox }] of this.#channels) {
+      if (!targets.has(id) && this.#channels.delete(id)) this.#report(outbox.target, undefined);
     }
     for (const [id, target] of targets) {
       const channel = this.#channels.get(id);
@@ -106,6 +130,18 @@ export class Notifier implements AsyncDisposable {
       channel.senders = order.join();
       inBackground(channel.delivery = this.#deliver(channel).finally(() => channel.delivery = undefined));
     }
+    this.#summaries.step(channels.map(({ outbox }) => outbox), order.indexOf(self));
+    this.#heartbeats.step(isSender && this.#canNotify ? all.filter(({ heartbeat }) => heartbeat) : []);
+  }
+
+  /** False if a target fails, and no other one can say so. Then only a missing heartbeat can. */
+  get #canNotify(): boolean {
+    const failing = new Set(this.#failing.values());
+    const targets = Array.from(this.#channels.values(), ({ outbox }) => outbox.target);
+    return !targets.some(({ id }) => failing.has(id)) ||
+      targets.some((target) =>
+        !failing.has(target.id) && isWanted(target, "notification_failing", "warning")
+      );
   }
 
   #hasWaited({ outbox: { queue: [oldest] } }: Channel, ms: number): boolean {
@@ -121,18 +157,10 @@ export class Notifier implements AsyncDisposable {
   }
 
   async #deliver(channel: Channel): Promise<void> {
-    const { self, senders, ledgerOf, send, timers, log } = this.#o;
+    const { self, senders, send, timers, log } = this.#o;
     const { outbox } = channel, { target } = outbox;
     // A standby asks early, because a sender that has died can no longer say what it delivered.
-    await Promise.all(
-      senders().filter((host) => host !== self).map((host) =>
-        ledgerOf(host, target.id)
-          .then(
-            (ledger) => outbox.acknowledge(ledger),
-            unlessDefect(log, "cannot ask what a host has notified"),
-          )
-      ),
-    );
+    await this.#catchUp(outbox);
     let pauseMs = 0;
     const rank = [...senders(), self].indexOf(self);
     if (this.#isGathered(channel) && this.#hasWaited(channel, GROUP_MS + rank * STANDBY_MS)) {
@@ -158,10 +186,29 @@ export class Notifier implements AsyncDisposable {
     await this.#saves.run();
   }
 
-  #report({ id, name }: NotifyTarget, reason: string | undefined): void {
+  /** Learns what the other senders have delivered. */
+  async #catchUp(outbox: Outbox): Promise<void> {
+    const { self, senders, ledgerOf, log } = this.#o;
+    await Promise.all(
+      senders().filter((host) => host !== self).map((host) =>
+        ledgerOf(host, outbox.target.id).then(
+          (ledger) => outbox.acknowledge(ledger),
+          unlessDefect(log, "cannot ask what a host has notified"),
+        )
+      ),
+    );
+  }
+
+  #report({ id, name }: NotifyTarget, reason: string | undefined, what: string = "notifications"): void {
     const { health } = this.#o;
-    if (reason === undefined || !this.#channels.has(id)) health.clear(id);
-    else health.report(id, { code: "notification_failing", subject: `object:notify/${name}`, reason });
+    const key = `${what} to ${id}`;
+    if (reason === undefined || what === "notifications" && !this.#channels.has(id)) {
+      health.clear(key);
+      this.#failing.delete(key);
+      return;
+    }
+    this.#failing.set(key, id);
+    health.report(key, { code: "notification_failing", subject: `object:notify/${name}`, reason, cause: id });
   }
 
   /** Never fails: a full disk is something to notify about. */

@@ -14,8 +14,8 @@ import { isWanted } from "./filter.ts";
 const QUEUE_MAX = 1_000, ENDED_MAX = 2_000;
 /** A mail sums its notices up, so it can have the start and the end of a problem of every VM. */
 const GROUPED_QUEUE_MAX = 25_000;
-/** The ledger's entry for the weekly summary. Its number is the week. */
-export const SUMMARY_ID = "summary";
+/** With the number of a week, it is the ledger's ID for that week's summary. */
+export const SUMMARY_PREFIX = "summary ";
 /** How long a problem must be present to start, and absent to end. */
 const START_MS = 3_000, END_MS = 10_000;
 
@@ -110,8 +110,10 @@ export class Outbox {
       }
     }
     if (moment.isSender) this.#remind(problems, moment);
-    const listed = new Set([SUMMARY_ID, ...[...problems, ...events].map(({ id }) => id)]);
-    const unlisted = [...this.#seen.values()].filter(({ id }) => !listed.has(id));
+    const listed = new Set([...problems, ...events].map(({ id }) => id));
+    const unlisted = [...this.#seen.values()].filter(({ id }) =>
+      !listed.has(id) && !id.startsWith(SUMMARY_PREFIX)
+    );
     for (const { id, n, open } of unlisted) {
       if (open && isOver(open) && hasLasted(`end ${id}`, END_MS)) {
         this.#add({ type: "resolved", n: n + 1, problem: open }, moment);
@@ -200,7 +202,7 @@ export class Outbox {
     }
   }
 
-  /** Repeats the open critical problems. Those that are halfway due join in, so that a day has one reminder. */
+  /** Repeats the open critical problems. Those that are halfway due join in, so a day has one mail. */
   #remind(problems: readonly ClusterProblem[], moment: Moment): void {
     const intervalMs = 1_000 * (this.target.remind ?? 0);
     if (intervalMs === 0) return;

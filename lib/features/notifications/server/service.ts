@@ -8,13 +8,18 @@ import { once } from "../../../std/once.ts";
 import { regularly } from "../../../std/regularly.ts";
 import { parse } from "../../../wire/check.ts";
 import { type Ledger, LEDGER_PATH, LedgerSchema } from "../schema/targets.ts";
-import { NOTIFY_TARGETS } from "./objects.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { Expiry } from "./expiry.ts";
+import { Mutes } from "./mutes.ts";
+import { NOTIFY_TARGETS, PROBLEM_MUTES } from "./objects.ts";
 import { Targets } from "./targets.ts";
 
 const STEP_MS = 2_000;
+const REVIEW_MS = 10_000;
 const SENDERS = 3;
 
 export interface NotifyUseCases {
+  readonly mutes: Mutes;
   targets(): Promise<Targets>;
   /** The hosts that send, in order of precedence. */
   senders(): readonly { readonly uuid: string; readonly name: string }[];
@@ -23,7 +28,7 @@ export interface NotifyUseCases {
 
 /** Sends notifications. Their code is loaded once the cluster has a target. */
 export function openNotifications(
-  { context, core, resources, on }: FeatureHost,
+  { context, core, resources, on, every, apiPorts }: FeatureHost,
 ): NotifyUseCases {
   const { directories, credentials, clock, timeScale, health, log } = context;
   const { hostUuid: self, inventory, cluster, storage, secrets } = core;
@@ -37,7 +42,11 @@ export function openNotifications(
     const { Targets } = await import("./targets.ts");
     const host = { uuid: self, name: inventory.host(self)?.def.name ?? self };
     const refusal = () => storage.refusal({ atGlance: true });
-    return new Targets({ objects, secrets, refusal, host, signal: stop.signal, clock });
+    const weeklySummary = async () => {
+      if (apiPorts.weeklySummary) return await apiPorts.weeklySummary(stop.signal);
+      throw new VirtxError("unimplemented", "This host has no weekly summary");
+    };
+    return new Targets({ objects, secrets, refusal, host, weeklySummary, signal: stop.signal, clock });
   });
   let notifier: Promise<Notifier> | undefined;
   const load = async () => {
@@ -51,6 +60,8 @@ export function openNotifications(
       ledgerOf: async (host, id) =>
         parse(LedgerSchema, await ask(host, `${LEDGER_PATH}/${id}`), "its answer"),
       send: async (target, batch) => await (await targets()).send(target, batch),
+      sendSummary: async (target) => await (await targets()).sendSummary(target),
+      sendHeartbeat: async (target) => await (await targets()).sendHeartbeat(target),
       stored: await readIfAny(file).catch(() => ""),
       save: (text) => replacePrivateFile(file, text),
       clock,
@@ -74,5 +85,32 @@ export function openNotifications(
     await steps.idle;
     await (await notifier)?.[Symbol.asyncDispose]();
   });
-  return { targets, senders, ledger: async (id) => (await ifUsed())?.ledger(id) ?? [] };
+  const mutes = new Mutes({
+    objects: core.kinds.of(PROBLEM_MUTES),
+    problems: core.problems.list,
+    hostsWithout: (capability) =>
+      hosts().filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(capability) === false)
+        .map(({ name }) => name),
+    clock,
+    log,
+  });
+  core.problems.useMutes((problems) => mutes.mark(problems));
+  every(REVIEW_MS, "delete the mutes that have ended", async () => {
+    if (!mutes.exist || senders()[0]?.uuid !== self || await storage.refusal({ atGlance: true })) return;
+    await merged.update(STEP_MS);
+    await mutes.deleteEnded(merged.snapshot().problems);
+  });
+  const expiry = new Expiry({
+    access: core.access,
+    file: directories.stateFile(self, "token-use.json"),
+    clientCa: context.config.clientCa,
+    targets: () => [...objects.cached.values()],
+    health,
+    clock,
+  });
+  every(REVIEW_MS, "check what expires", () => expiry.review());
+  resources.defer(() =>
+    expiry.saveUses().catch((error) => logPeriodicFailure(log, "cannot record the use of tokens", error))
+  );
+  return { mutes, targets, senders, ledger: async (id) => (await ifUsed())?.ledger(id) ?? [] };
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { randomBytes, X509Certificate } from "node:crypto";
+import type { SummaryMail } from "../../../api/pipeline/feature_ports.ts";
 import { invalidRequest } from "../../../http/body.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
 import { type FieldIssue, VirtxError } from "../../../model/error.ts";
@@ -13,6 +14,7 @@ import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import {
+  DAY_S,
   hasSecret,
   isWebhook,
   type NotifyOptions,
@@ -34,6 +36,7 @@ interface TargetsOptions {
   /** Why the shared storage cannot be used. */
   readonly refusal: () => Promise<unknown>;
   readonly host: { readonly uuid: string; readonly name: string };
+  readonly weeklySummary: () => Promise<SummaryMail>;
   readonly signal: AbortSignal;
   readonly clock: Clock;
 }
@@ -64,9 +67,11 @@ export class Targets {
     const { name, password, to = [], severity = "warning", only = [], except = [], ...rest } = options;
     const given = new URL(options.url);
     const { protocol, host, href } = given;
-    const format = options.format ?? (isWebhook(options) ? formatAt(given) : undefined);
+    const format = options.format ?? (isWebhook(options) && !options.heartbeat ? formatAt(given) : undefined);
     const id = crypto.randomUUID(), url = `${protocol}//${host}`;
     const target = {
+      // Stored with the target, since those of earlier versions get neither.
+      ...!isWebhook(options) && { remind: options.remind ?? DAY_S, summary: options.summary ?? true },
       ...rest,
       ...format && { format },
       name,
@@ -76,7 +81,8 @@ export class Targets {
       to,
       severity,
       only,
-      except,
+      // Hosts up to 0.6 take a heartbeat for a webhook, and must send it nothing.
+      except: options.heartbeat ? ["*"] : except,
     };
     const key = isWebhook(target) ? randomBytes(32).toString("base64") : undefined;
     const secret = key ? JSON.stringify({ url: href, key }) : password;
@@ -101,7 +107,7 @@ export class Targets {
       await objects.change(name, (now) => now?.id === id ? undefined : now);
       throw error;
     });
-    return key && `whsec_${key}`;
+    return key && !options.heartbeat ? `whsec_${key}` : undefined;
   }
 
   /** The target keeps its ID, and so its queue and its signing key. */
@@ -115,7 +121,13 @@ export class Targets {
     const edit = (now: NotifyTarget | undefined): NotifyTarget => {
       const target = { ...now ?? notFound(name), ...changes } as NotifyTarget;
       // The stored password is not read for the check.
-      const issues = [...issuesOf({ ...target, password: password ?? (target.user && "stored") })];
+      const settings = now?.heartbeat
+        ? { name, url: target.url, heartbeat: now.heartbeat, ...changes }
+        : target;
+      const issues = [...issuesOf({ ...settings, password: password ?? (target.user && "stored") })];
+      if (changes.heartbeat && !now?.heartbeat) {
+        issues.push({ field: "heartbeat", message: "needs a new target" });
+      }
       if (issues.length > 0) throw invalidRequest(issues);
       return target;
     };
@@ -136,8 +148,9 @@ export class Targets {
   }
 
   /** Sends a message at once, whatever the filter. Returns the name of this host. */
-  async test(name: string): Promise<string> {
+  async test(name: string, { summary = false } = {}): Promise<string> {
     const { host, clock } = this.#o;
+    const target = await this.testable(name, summary);
     const problem = {
       id: crypto.randomUUID(),
       code: "test",
@@ -149,24 +162,52 @@ export class Targets {
       hosts: [host],
     } as const;
     const notices = [{ type: "event", n: 2, time: clock(), problem }] as const;
-    const warning = await this.send(await this.get(name), { notices, dropped: 0 });
+    const warning = target.heartbeat
+      ? await this.sendHeartbeat(target)
+      : summary
+      ? await this.sendSummary(target)
+      : await this.send(target, { notices, dropped: 0 });
     if (warning) throw new VirtxError("conflict", `Not everyone was notified: ${warning}`);
     return host.name;
   }
 
-  /** See NotifierOptions.send. @throws VirtxError conflict, so that clients do not retry on other hosts */
+  /** @throws VirtxError not_found, or invalid if it cannot get a summary */
+  async testable(name: string, summary: boolean): Promise<NotifyTarget> {
+    const target = await this.get(name);
+    if (summary && isWebhook(target)) {
+      throw invalidRequest([{ field: "summary", message: "is only for mail" }]);
+    }
+    return target;
+  }
+
+  /** See NotifierOptions.send. */
   async send(target: NotifyTarget, batch: Batch): Promise<string | undefined> {
-    const sender = this.#o.host.name;
     const send = isWebhook(target)
       ? (await import("./webhook.ts")).sendWebhook
       : (await import("./mail.ts")).sendMail;
+    return await this.#deliver(target, (delivery) => send(target, batch, delivery));
+  }
+
+  async sendSummary(target: NotifyTarget): Promise<string | undefined> {
+    const { sendMail } = await import("./mail.ts");
+    const mail = await this.#o.weeklySummary();
+    return await this.#deliver(target, (delivery) => sendMail(target, mail, delivery));
+  }
+
+  async sendHeartbeat(target: NotifyTarget): Promise<undefined> {
+    const { sendHeartbeat } = await import("./webhook.ts");
+    return await this.#deliver(target, (delivery) => sendHeartbeat(target, delivery));
+  }
+
+  /** @throws VirtxError conflict, so that clients do not retry on other hosts */
+  async #deliver<Warning>(
+    target: NotifyTarget,
+    send: (delivery: { sender: string; secret: string; signal: AbortSignal }) => Promise<Warning>,
+  ): Promise<Warning> {
+    const sender = this.#o.host.name;
     const limit = AbortSignal.timeout(SEND_MS), signal = AbortSignal.any([this.#o.signal, limit]);
     try {
-      return await send(target, batch, {
-        sender,
-        signal,
-        secret: hasSecret(target) ? await this.#secret(target) : "",
-      });
+      return await send({ sender, signal, secret: hasSecret(target) ? await this.#secret(target) : "" });
     } catch (error) {
       const why = limit.aborted
         ? `no answer within ${SEND_MS / 1_000} s`
@@ -205,10 +246,16 @@ function* issuesOf(options: NotifyOptions): Generator<FieldIssue> {
     yield { field: "ca", message: "must be a PEM certificate, without its private key" };
   }
   if (isWebhook(options)) {
-    for (
-      const [field, value] of Object.entries({ to: to[0], from: options.from, user, password, plaintext })
-    ) {
+    const { from, summary, format, severity, only = [], except = [], remind } = options;
+    for (const [field, value] of Object.entries({ to: to[0], from, user, password, plaintext, summary })) {
       if (value) yield { field, message: "is only for mail" };
+    }
+    for (
+      const [field, value] of Object.entries({ format, severity, only: only[0], except: except[0], remind })
+    ) {
+      if (value && options.heartbeat) {
+        yield { field, message: "is not for a heartbeat, which gets no notifications" };
+      }
     }
     return;
   }
@@ -216,6 +263,7 @@ function* issuesOf(options: NotifyOptions): Generator<FieldIssue> {
     yield { field: "url", message: "must have only a host and a port" };
   }
   if (options.format !== undefined) yield { field: "format", message: "is only for webhooks" };
+  if (options.heartbeat) yield { field: "heartbeat", message: "needs an https:// or http:// URL" };
   if (to.length === 0) yield { field: "to", message: "must name a recipient" };
   if (!user !== !password) yield { field: user ? "password" : "user", message: "is required for a login" };
   if (plaintext && (user || url.protocol === "smtps:")) {

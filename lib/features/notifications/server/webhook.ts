@@ -38,9 +38,33 @@ export async function sendWebhook(
     "webhook-timestamp": timestamp,
     "webhook-signature": `v1,${signature.digest("base64")}`,
   };
+  const status = await statusOf(target, url, { method: "POST", headers, body }, signal);
+  if (status >= 200 && status < 300) return;
+  const hint = status === 400 && format === "generic" ? "; a chat service needs its --format" : "";
+  throw new VirtxError("unreachable", `it answers with status ${status}${hint}`);
+}
+
+/** Gets the URL. Healthchecks takes any method, but Uptime Kuma 1 only this one. */
+export async function sendHeartbeat(
+  target: NotifyTarget,
+  { secret, signal }: { readonly secret: string; readonly signal: AbortSignal },
+): Promise<undefined> {
+  const { url } = JSON.parse(secret) as { url: string };
+  const status = await statusOf(target, url, { method: "GET", headers: {} }, signal);
+  if (status < 200 || status >= 300) throw new VirtxError("unreachable", `it answers with status ${status}`);
+}
+
+type Request = Omit<DeviceRequest, "body" | "signal"> & { readonly body?: string };
+
+async function statusOf(
+  target: NotifyTarget,
+  url: string,
+  request: Request,
+  signal: AbortSignal,
+): Promise<number> {
   using client = await outsideClient(url, target.ca);
   const { status } = await callOutside({
-    send: (signal) => post(client, url, { method: "POST", headers, body, signal }, target.ca),
+    send: (signal) => send(client, url, { ...request, signal }, target.ca),
     isIdempotent: false, // a chat would show it twice; the notifier tries again later
     silenceMs: SILENCE_MS,
     maxBytes: 0,
@@ -48,16 +72,14 @@ export async function sendWebhook(
   }).catch((error) => {
     throw new VirtxError("unreachable", reasonOf(error).replaceAll(url, target.url));
   });
-  if (status >= 200 && status < 300) return;
-  const hint = status === 400 && format === "generic" ? "; a chat service needs its --format" : "";
-  throw new VirtxError("unreachable", `it answers with status ${status}${hint}`);
+  return status;
 }
 
 /** @param trusted a CA, or the receiver's own certificate */
-async function post(
+async function send(
   client: Deno.HttpClient,
   url: string,
-  request: DeviceRequest & { readonly body: string },
+  request: Request & { readonly signal: AbortSignal },
   trusted: string | undefined,
 ): Promise<Response> {
   try {
@@ -68,7 +90,7 @@ async function post(
     if (trusted === undefined || !mayBePinned || proxyFor(new URL(url)) !== undefined) throw error;
     // fetch refuses what `openssl req -x509` makes by default: a CA's certificate without alternative names.
     const fingerprint = new X509Certificate(trusted).fingerprint256;
-    return await requestDevice(url, { fingerprint }, request).catch((failure) => {
+    return await requestDevice(url, { fingerprint }, { body: undefined, ...request }).catch((failure) => {
       throw failure instanceof VirtxError && failure.kind === "conflict" ? error : failure;
     });
   }

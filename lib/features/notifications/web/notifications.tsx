@@ -8,12 +8,17 @@ import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { confirmed, showSecret, twoLines } from "../../../page/objects/common.tsx";
-import { itemsOf, NAME } from "../../../page/objects/values.ts";
+import { itemsOf, NAME, parsed } from "../../../page/objects/values.ts";
 import { EVENT_CODES, PROBLEM_CODES } from "../../../model/problem_codes.ts";
+import { span } from "../../../cli/output/human.ts";
+import { parseDuration } from "../../../cli/output/units.ts";
+import { DurationField } from "../../../page/widgets/units.tsx";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
 import { ChipsField } from "../../../page/widgets/chips.tsx";
 
 const SEVERITIES = { critical: "Critical only", warning: "Warnings and critical", info: "Everything" };
+
+const TYPES = { mail: "Mail", webhook: "Webhook", heartbeat: "Heartbeat" };
 
 const FORMATS = { generic: "Generic JSON", slack: "Slack", teams: "Teams", discord: "Discord", ntfy: "ntfy" };
 
@@ -29,6 +34,21 @@ const CODES_FIELD = {
   suggestions: Object.keys({ ...PROBLEM_CODES, ...EVENT_CODES }),
 };
 
+const REMIND_FIELD = {
+  key: "remind",
+  label: "Repeat critical problems every",
+  widget: DurationField,
+  placeholder: "Never",
+} as const;
+const SUMMARY_FIELD = { key: "summary", label: "Send a summary each Monday" } as const;
+const HEARTBEAT_FIELD = {
+  key: "heartbeat",
+  label: "Call it every",
+  isRequired: true,
+  widget: DurationField,
+  hint: "For a service such as Healthchecks or Uptime Kuma, which alerts you when the calls end",
+} as const;
+
 export const ADD_NOTIFICATION: Offer = { label: "Add notification target", may: "admin", run: add };
 
 export function Notifications(): JSX.Element {
@@ -43,23 +63,42 @@ export function Notifications(): JSX.Element {
       empty="Nobody is notified of problems. Add a mail address or a webhook."
       columns={[
         ["Name", ({ name, url }) => twoLines(name, url)],
-        ["Recipients", ({ to, format }) => to.join(", ") || (format ? FORMATS[format] : "Webhook")],
-        ["Sends", ({ severity, only, except }) =>
-          twoLines(
+        ["Recipients", ({ to, format, heartbeat }) =>
+          to.join(", ") || (heartbeat ? "Heartbeat" : format ? FORMATS[format] : "Webhook")],
+        ["Sends", ({ severity, only, except, remind, summary, heartbeat }) =>
+          heartbeat ? `A call every ${span(1_000 * heartbeat)}` : twoLines(
             SEVERITIES[severity],
-            [...only, ...except.map((code) => `not ${code}`)].join(", "),
+            [
+              ...only,
+              ...except.map((code) =>
+                `not ${code}`
+              ),
+              ...remind ? [`reminders every ${span(1_000 * remind)}`] : [],
+              ...summary ? ["weekly summary"] : [],
+            ].join(", "),
           )],
         problems,
       ]}
       actions={[ADD_NOTIFICATION]}
       rowActions={({ name, ...settings }) => [
-        { label: "Edit", may: "admin", run: () => edit({ name, ...settings }) },
+        {
+          label: "Edit",
+          may: "admin",
+          run: () =>
+            edit({ name, ...settings }),
+        },
         confirmed("Test", name, {
           call: call("POST /notify/targets/{name}/test", { name }),
           words: ["notify", "test", name],
           effects: ["A host sends a test notification."],
           done: `${name} accepted the test notification.`,
         }),
+        ...settings.to.length === 0 ? [] : [confirmed("Send summary", `to ${name}`, {
+          call: call("POST /notify/targets/{name}/test", { name, query: { summary: true } }),
+          words: ["notify", "test", name, "--summary"],
+          effects: ["A host mails the summary of the past seven days."],
+          done: `${name} accepted the summary.`,
+        })],
         confirmed("Delete", `target ${name}`, {
           isDangerous: true,
           call: call("DELETE /notify/targets/{name}", { name }),
@@ -77,6 +116,7 @@ async function edit({ name }: NotifyTarget): Promise<void> {
     "GET /objects/notify/{name}",
     name,
   );
+  if (target.heartbeat) return editHeartbeat(name, target.heartbeat, etag);
   const isMail = target.to.length > 0;
   showForm({
     title: `Edit target ${name}`,
@@ -88,6 +128,8 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       severity: target.severity,
       only: target.only.join(", "),
       except: target.except.join(", "),
+      remind: durationText(target.remind),
+      summary: target.summary ?? false,
     },
     fields: () => [
       isMail && { key: "to", label: "Recipients", isRequired: true, widget: ChipsField },
@@ -97,19 +139,72 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
       { key: "only", label: "Only these problem codes", ...CODES_FIELD },
       { key: "except", label: "Except these codes", ...CODES_FIELD },
+      REMIND_FIELD,
+      isMail && SUMMARY_FIELD,
     ],
-    plan({ to, password, format, severity, only, except }) {
+    plan({ to, password, format, severity, only, except, remind, summary }) {
+      // Only what has changed, since an older host may answer.
+      const seconds = secondsIn("remind", remind);
+      const schedule = {
+        remind: seconds === (target.remind ?? 0) ? undefined : seconds,
+        summary: summary === (target.summary ?? false) ? undefined : summary,
+      };
       const same = { severity, ...isMail ? { to: itemsOf(to) } : { format } };
-      const body = { ...same, only: itemsOf(only), except: itemsOf(except), password: password || undefined };
+      const body = {
+        ...same,
+        ...schedule,
+        only: itemsOf(only),
+        except: itemsOf(except),
+        password: password || undefined,
+      };
       const others = { only: only || "none", except: except || "none", password: password !== "" };
       return {
         call: call("PUT /notify/targets/{name}", { name, body }, etag),
-        words: ["notify", "update", name, ...flags({ ...same, ...others })],
+        words: ["notify", "update", name, ...flags({ ...same, ...others, ...scheduleFlags(schedule) })],
         effects: ["Notifications that are already queued are still sent."],
         done: `Target ${name} was updated.`,
       };
     },
   });
+}
+
+function editHeartbeat(name: string, seconds: number, etag: string | undefined): void {
+  showForm({
+    title: `Edit target ${name}`,
+    action: "Save",
+    initial: { heartbeat: durationText(seconds) },
+    fields: () => [HEARTBEAT_FIELD],
+    plan: ({ heartbeat }) => ({
+      call: call("PUT /notify/targets/{name}", {
+        name,
+        body: { heartbeat: secondsIn("heartbeat", heartbeat) },
+      }, etag),
+      words: ["notify", "update", name, ...flags({ heartbeat })],
+      effects: ["The service has to expect the calls at this interval."],
+      done: `Target ${name} was updated.`,
+    }),
+  });
+}
+
+/** In the largest unit that is exact, or empty for none. */
+function durationText(seconds: number = 0): string {
+  const units = [[86_400, "d"], [3_600, "h"], [60, "m"]] as const;
+  const [size, unit] = units.find(([size]) => seconds % size === 0) ?? [1, "s"];
+  return seconds === 0 ? "" : `${seconds / size}${unit}`;
+}
+
+/** 0 if the field is empty. */
+function secondsIn(key: string, text: string): number {
+  return Math.ceil((parsed({ [key]: text || "0" }, key, (given) => parseDuration(given, "")) ?? 0) / 1_000);
+}
+
+function scheduleFlags(
+  { remind, summary }: Pick<NotifyTarget, "remind" | "summary">,
+): Record<"remind" | "summary", string | undefined> {
+  return {
+    remind: remind === undefined ? undefined : durationText(remind) || "off",
+    summary: summary === undefined ? undefined : summary ? "on" : "off",
+  };
 }
 
 function add(): void {
@@ -131,13 +226,28 @@ function add(): void {
       only: "",
       except: "",
       plaintext: false as boolean,
+      remind: "1d",
+      remindWebhook: "",
+      summary: true as boolean,
+      heartbeat: "5m",
     },
     fields({ kind }) {
       const isMail = kind === "mail";
       const codes = { ...CODES_FIELD, isAdvanced: true };
+      const type = { key: "kind", label: "Type", isHalf: true, options: Object.entries(TYPES) } as const;
+      const trust = {
+        key: "ca",
+        label: "CA certificate",
+        rows: 2,
+        isAdvanced: true,
+        hint: "The receiver's private CA, or its self-signed certificate",
+      } as const;
+      if (kind === "heartbeat") {
+        return [NAME, type, { key: "url", label: "URL", isRequired: true }, HEARTBEAT_FIELD, trust];
+      }
       return [
         NAME,
-        { key: "kind", label: "Type", isHalf: true, options: [["mail", "Mail"], ["webhook", "Webhook"]] },
+        type,
         isMail
           ? {
             key: "server",
@@ -160,19 +270,31 @@ function add(): void {
         { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
         { key: "only", label: "Only these problem codes", ...codes },
         { key: "except", label: "Except these codes", ...codes },
-        {
-          key: "ca",
-          label: "CA certificate",
-          rows: 2,
-          isAdvanced: true,
-          hint: "The receiver's private CA, or its self-signed certificate",
-        },
+        { ...REMIND_FIELD, key: isMail ? "remind" : "remindWebhook", issue: "remind", isAdvanced: true },
+        isMail && { ...SUMMARY_FIELD, isAdvanced: true },
+        trust,
         isMail && { key: "plaintext", label: "Send without TLS, to a local relay", isAdvanced: true },
       ];
     },
     plan({ name, severity, plaintext, ...v }) {
       const url = v.server || v.url;
       const [from, user, password, ca] = [v.from, v.user, v.password, v.ca].map((text) => text || undefined);
+      if (v.kind === "heartbeat") {
+        const body = { name, url: v.url, ca, heartbeat: secondsIn("heartbeat", v.heartbeat) };
+        return {
+          call: call("POST /notify/targets", { body }),
+          words: ["notify", "add", name, "URL", ...flags({ heartbeat: v.heartbeat, trust: ca && "CA_FILE" })],
+          effects: ["The URL is called for as long as a host can send notifications."],
+          done: `Target ${name} was added.`,
+        };
+      }
+      // Only what differs from the defaults, since an older host may answer.
+      const schedule = v.kind === "mail"
+        ? {
+          remind: v.remind === "1d" ? undefined : secondsIn("remind", v.remind),
+          summary: v.summary ? undefined : false,
+        }
+        : { remind: secondsIn("remindWebhook", v.remindWebhook) || undefined };
       const same = {
         to: itemsOf(v.to),
         from,
@@ -184,14 +306,14 @@ function add(): void {
         except: itemsOf(v.except),
       };
       return {
-        call: call("POST /notify/targets", { body: { name, url, password, ca, ...same } }),
+        call: call("POST /notify/targets", { body: { name, url, password, ca, ...same, ...schedule } }),
         // The URL of a webhook often is its credential.
         words: [
           "notify",
           "add",
           name,
           v.kind === "mail" ? url : "URL",
-          ...flags({ ...same, trust: ca && "CA_FILE" }),
+          ...flags({ ...same, ...scheduleFlags(schedule), trust: ca && "CA_FILE" }),
         ],
         effects: [`Problems, failovers and failed backups are sent to ${v.to || "the webhook"}.`],
         done: `Target ${name} was added.`,

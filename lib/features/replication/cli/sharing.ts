@@ -4,9 +4,11 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { age, amount, counted, instant, instantOrNull } from "../../../cli/output/human.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
+import { reasonsText } from "../../../cli/views/problem_list.ts";
+import { subjectsText } from "../../../model/problem_groups.ts";
 import { runstateStyle } from "../../../cli/views/states.ts";
 import { runstateWord } from "../../../client/words.ts";
-import { problemsOn, vmsOn } from "../client/overview.ts";
+import { problemGroupsOn, problemsOn, vmsOn } from "../client/overview.ts";
 
 /** `remote overview`. A list that lacks a server ends with an error code. */
 export async function overview(
@@ -15,7 +17,20 @@ export async function overview(
 ): Promise<ExitCode> {
   const { items: servers } = await (await cluster()).call("GET /remote-overview");
   const problems = problemsOn(servers);
-  if (input.flag("problems")) {
+  if (input.flag("problems") && options.format.kind === "table" && printer.terminal.isTerminal) {
+    await printer.list({
+      name: ([{ code }]) => code,
+      columns: [
+        { heading: "SERVER", text: ([{ server }]) => server },
+        { heading: "SEVERITY", text: ([{ severity, muted }]) => muted ? `${severity}, muted` : severity },
+        { heading: "CODE", text: ([{ code }]) => code, spare: 2 },
+        { heading: "SUBJECT", text: subjectsText, minWidth: 8 },
+        { heading: "AGE", text: ([{ since }]) => age(since, now()), right: true, spare: 1 },
+        { heading: "REASON", text: reasonsText, minWidth: 20, wraps: true },
+      ],
+      record: ([problem]) => ({ ...problem }),
+    }, problemGroupsOn(servers));
+  } else if (input.flag("problems")) {
     await printer.list({
       name: ({ code }) => code,
       columns: [

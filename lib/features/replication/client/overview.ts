@@ -3,6 +3,7 @@
 import type { ServerOverview } from "../../../model/api.gen.ts";
 import type { Runstate } from "../../../model/enums.ts";
 import { SEVERITIES } from "../../../model/problem_codes.ts";
+import { type Group, type Groupable, groupProblems } from "../../../model/problem_groups.ts";
 import { byName } from "../../../std/by_name.ts";
 
 interface OnServer {
@@ -25,4 +26,16 @@ export function problemsOn(servers: readonly ServerOverview[]): readonly Problem
     problems.map((one) => ({ ...one, server, local }))
   )
     .sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity));
+}
+
+export type GroupedProblem = Omit<ProblemOnServer, "subject" | "muted"> & Groupable;
+
+/** One row for the problems of a server that have one cause. Servers up to 0.6 are grouped by code. */
+export function problemGroupsOn(servers: readonly ServerOverview[]): readonly Group<GroupedProblem>[] {
+  const problems = problemsOn(servers).map((problem) => ({
+    ...problem,
+    subject: { kind: problem.kind ?? "", name: problem.subject },
+    muted: problem.muted ? {} : undefined,
+  }));
+  return groupProblems(problems, ({ server, local, group }) => `${server} ${local} ${group}`);
 }

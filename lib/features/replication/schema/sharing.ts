@@ -26,6 +26,12 @@ const Contents = z.object({
     subject: text("The name of what has it; empty for the cluster").max(255),
     reason: text("What is wrong").max(1_000),
     since: timestamp("When it was first seen"),
+    title: text("The kind of problem in a few words. Missing up to version 0.6, like the next fields").max(
+      255,
+    ).optional(),
+    kind: text("Of its subject").max(64).optional(),
+    group: z.int().optional().describe("Problems of a server that have one cause share this number"),
+    muted: flag("Whether it is muted").optional(),
   })).max(OVERVIEW_PROBLEMS_MAX),
   incomplete: text("Why VMs or problems may be missing, or empty").max(1_000),
 });

@@ -42,6 +42,7 @@ import { COPIES } from "../../../vm/queue/rules.ts";
 
 const GREETING_MS = 60_000;
 const PROBLEMS = [
+  "remote_silent",
   "replica_differs",
   "replica_discarded",
   "replica_late",
@@ -183,6 +184,7 @@ export class Replicator implements AsyncDisposable {
       ...discardFaults(this.site, own, remotes),
       ...this.#selections.faults,
       ...this.#twins.faults(),
+      ...this.remotes.contact.faults(remotes.filter(({ host }) => host === this.site.hostUuid)),
     ];
     // A link that is down makes all replicas late at once, which must not crowd out the other problems.
     for (const code of PROBLEMS) {
@@ -384,7 +386,10 @@ export class Replicator implements AsyncDisposable {
       inBackground(
         work.awaited(this.remotes.greet(remote, { timeoutMs: QUESTION_MS, signal: work.closing })).catch((
           error,
-        ) => logFailure(log, "debug", "cannot reach a remote", error, { remote: remote.name })),
+        ) => {
+          this.remotes.contact.failed(remote.id, errorDetail(error));
+          logFailure(log, "debug", "cannot reach a remote", error, { remote: remote.name });
+        }),
       );
     }
   }

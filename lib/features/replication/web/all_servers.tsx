@@ -2,6 +2,8 @@
 import type { JSX } from "preact";
 import { age, amount, counted } from "../../../cli/output/human.ts";
 import type { ServerOverview } from "../../../model/api.gen.ts";
+import { problemTitle } from "../../../model/problem_codes.ts";
+import { byWording, type Group, subjectNames, subjectsText } from "../../../model/problem_groups.ts";
 import { ask } from "../../../page/live/api.ts";
 import { useListed } from "../../../page/live/listed.ts";
 import { twoLines } from "../../../page/objects/common.tsx";
@@ -9,15 +11,16 @@ import { Note } from "../../../page/parts/basics.tsx";
 import { List, take } from "../../../page/parts/list.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { VmState } from "../../../page/parts/vm_state.tsx";
-import { problemsOn, vmsOn } from "../client/overview.ts";
+import { type GroupedProblem, problemGroupsOn, vmsOn } from "../client/overview.ts";
 
 const REFRESH_MS = 5_000;
+const REASONS_SHOWN = 5;
 const TONES = { critical: "bad", warning: "warn", info: "off" } as const;
 
 export function AllServers(): JSX.Element {
   const { value, error } = useListed("GET /remote-overview", {}, REFRESH_MS);
   const servers = value?.items;
-  const problems = servers && problemsOn(servers);
+  const problems = servers && problemGroupsOn(servers);
   return (
     <>
       <List
@@ -46,14 +49,21 @@ export function AllServers(): JSX.Element {
         <List
           title="Problems"
           rows={problems}
-          name={({ server, reason }) => `${server} ${reason}`}
+          name={([{ server, code, subject }]) => `${server} ${code} ${subject.name}`}
           empty=""
           columns={[
-            ["Problem", ({ reason }) =>
-              capitalised(reason)],
-            ["Server", ({ server, local }) => <Way server={server} local={local} text={server} />],
-            ["Severity", ({ severity }) => <Badge tone={TONES[severity]} text={severity} />],
-            ["Since", ({ since }) =>
+            ["Problem", (group) => <ProblemText group={group} />],
+            ["Server", ([{ server, local }]) => <Way server={server} local={local} text={server} />],
+            [
+              "Severity",
+              ([{ severity, muted }]) => (
+                <Badge
+                  tone={muted ? "off" : TONES[severity]}
+                  text={muted ? `${severity}, muted` : severity}
+                />
+              ),
+            ],
+            ["Since", ([{ since }]) =>
               `${age(since, Date.now())} ago`],
           ]}
         />
@@ -63,7 +73,8 @@ export function AllServers(): JSX.Element {
         rows={servers && vmsOn(servers)}
         name={({ name, server }) =>
           `${name} on ${server}`}
-        id={({ uuid, server }) => `${server} ${uuid}`}
+        id={({ uuid, server }) =>
+          `${server} ${uuid}`}
         empty="None of these servers has a VM."
         columns={[
           [
@@ -79,9 +90,26 @@ export function AllServers(): JSX.Element {
   );
 }
 
-function Health({ server: { error, problems } }: { readonly server: ServerOverview }): JSX.Element {
-  const faults = problems.filter(({ severity }) => severity !== "info");
-  if (error) return <Badge tone="unknown" text="unknown" />;
+function ProblemText({ group }: { readonly group: Group<GroupedProblem> }): JSX.Element {
+  const [{ code, title = problemTitle(code), subject }] = group;
+  const what = group.length > 1 ? subjectsText(group) : subject.name;
+  return (
+    <>
+      {what ? `${title}: ${what}` : title}
+      {byWording(group).slice(0, REASONS_SHOWN).map((same) => (
+        <span class="hint" key={same[0].subject.name}>
+          {group.length > 1 ? `${subjectNames(same, 3)}: ${same[0].reason}` : capitalised(same[0].reason)}
+        </span>
+      ))}
+    </>
+  );
+}
+
+function Health({ server }: { readonly server: ServerOverview }): JSX.Element {
+  const faults = problemGroupsOn([server]).map(([first]) => first).filter(({ severity }) =>
+    severity !== "info"
+  );
+  if (server.error) return <Badge tone="unknown" text="unknown" />;
   if (faults.length === 0) return <Badge tone="good" text="OK" />;
   return <Badge tone={TONES[faults[0]?.severity ?? "warning"]} text={counted(faults.length, "problem")} />;
 }

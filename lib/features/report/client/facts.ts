@@ -79,7 +79,7 @@ async function localBackups(
   return { items, missing: [...missing] };
 }
 
-async function attempt<T>(read: () => Promise<T>): Promise<Known<T>> {
+export async function attempt<T>(read: () => Promise<T>): Promise<Known<T>> {
   try {
     return { value: await read() };
   } catch (error) {

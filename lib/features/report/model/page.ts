@@ -55,6 +55,8 @@ function table(headings: readonly string[], rows: readonly (readonly string[])[]
   return `<table><thead>${row("th", headings)}</thead><tbody>\n${body}\n</tbody></table>`;
 }
 
-function tag(name: string, text: string): string {
-  return `<${name}>${text.replace(/[&<>]/g, (character) => `&#${character.charCodeAt(0)};`)}</${name}>`;
+/** An element with a text, which stays text. */
+export function tag(name: string, text: string, style?: string): string {
+  const escaped = text.replace(/[&<>]/g, (character) => `&#${character.charCodeAt(0)};`);
+  return `<${name}${style ? ` style="${style}"` : ""}>${escaped}</${name}>`;
 }

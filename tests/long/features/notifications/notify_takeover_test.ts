@@ -26,7 +26,8 @@ Deno.test("a standby takes over from a killed virtxd, and repeats nothing", asyn
   const get = async (url: string) => await (await fetch(url)).json();
   const eventually = (what: string, isSo: () => boolean | Promise<boolean>) =>
     until(what, async () => await isSo() || undefined, 180_000, 1_000);
-  const titles = () => smtp.mails.flatMap(({ text }) => text.match(/^[A-Z]+ host_\w+: host \w/gm) ?? []);
+  const titles = () =>
+    smtp.mails.flatMap(({ text }) => text.match(/^[A-Z]+ host_\w+: (host \w|\d hosts)/gm) ?? []);
 
   for (const { url } of hosts) {
     await eventually("the problems of both hosts", async () => {
@@ -55,13 +56,12 @@ Deno.test("a standby takes over from a killed virtxd, and repeats nothing", asyn
     );
   }
   hosts.find(({ name }) => name === sender)?.daemon.kill("SIGKILL");
-  await eventually("the standby's mail", () => titles().length > 2);
+  await eventually("the standby's mail", () => titles().some((title) => title.startsWith("CRITICAL")));
   await start(sender);
-  await eventually("the end", () => titles().length > 3);
+  await eventually("the end", () => titles().some((title) => title.startsWith("RESOLVED")));
   assert.deepEqual(titles().sort(), [
     `CRITICAL host_unreachable: host ${sender}`,
     `RESOLVED host_unreachable: host ${sender}`,
-    "WARNING host_port_blocked: host a",
-    "WARNING host_port_blocked: host b",
+    "WARNING host_port_blocked: 2 hosts",
   ]);
 });

@@ -32,6 +32,8 @@ const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a condition on the named snapshot, which selects nothing": /^SnapshotRevert id$/,
   "the start of the VM in the path": /^VmMigrate start\.(cloud_init\.value|snapshot)$/,
   "a route that no scoped token may call": /^StorageFiles (host|kind|search)$/,
+  "problems of its own VMs, see features/notifications/daemon_test.ts":
+    /^Problem(Mute|Unmute) (problems|note)$/,
   "a port of the VM in the path": /^VmTunnel port$/,
   "a VM in the scope, and a network and ports that are given to the token":
     /^PortForward(Create|Set) (ports|listen|network|vm|mac)$/,

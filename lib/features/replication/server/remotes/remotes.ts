@@ -12,6 +12,7 @@ import { replaceRecord, type Site } from "../common/site.ts";
 import { isDigestOf } from "../../../../peers/other_clusters.ts";
 import { RemoteRequests } from "./incoming.ts";
 import { type CallOptions, Link } from "./link.ts";
+import { Contact } from "./contact.ts";
 
 /** How long a question may take that the remote answers from a record. */
 export const QUESTION_MS = 15_000;
@@ -28,6 +29,7 @@ export function keySecret(id: string): string {
 
 /** Knows the other clusters: who is calling, how to reach them, and what they say about a VM. */
 export class Remotes implements Disposable {
+  readonly contact: Contact = new Contact();
   readonly #site: Site;
   readonly #links = new Map<string, { readonly link: Link; readonly peer: string }>();
   readonly #capabilities = new Map<string, { readonly names: readonly string[]; readonly at: number }>();
@@ -158,6 +160,7 @@ export class Remotes implements Disposable {
   }
 
   async learn({ name, id, peer }: Remote, { authorities, hosts, share }: Greeting): Promise<void> {
+    this.contact.heard(id);
     if (isSameData([authorities, hosts, share], [peer?.authorities, peer?.hosts, peer?.share])) return;
     await this.#site.remotes.change(
       name,

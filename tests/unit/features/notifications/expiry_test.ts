@@ -1,0 +1,70 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { Health } from "../../../../lib/diagnostics/health.ts";
+import { Expiry } from "../../../../lib/features/notifications/server/expiry.ts";
+import { foundAuthority } from "../../../../lib/pki/authority.ts";
+import { X509Certificate } from "node:crypto";
+import { TempDir } from "../../../support/temp_dir.ts";
+import { CLUSTER } from "../../pki/support/credentials.ts";
+
+const DAY_MS = 86_400_000;
+
+/** A host whose daemon restarts for each review. */
+function hostWith(dir: TempDir, tokens: readonly object[], ca = "") {
+  return async (day: number, ...used: string[]): Promise<string[]> => {
+    const health = new Health();
+    await new Expiry({
+      access: { list: { current: { tokens } }, takeUsedTokens: () => new Set(used.splice(0)) } as never,
+      file: dir.at("uses.json"),
+      clientCa: null,
+      targets: () => [{ name: "ops", ca }] as never,
+      health,
+      clock: () => day * DAY_MS,
+    }).review();
+    return health.entries.map(({ condition: { severity, subject, reason }, causes }) =>
+      `${severity} ${subject} (${causes.size}): ${reason}`
+    );
+  };
+}
+
+const token = (name: string, days: number, more = {}) => ({
+  id: name,
+  name,
+  by: "root",
+  created: 0,
+  expires: days * DAY_MS,
+  ...more,
+});
+
+Deno.test("a token that is in use is reported 30 days ahead, and again when it has expired", async () => {
+  await using dir = await TempDir.create();
+  const review = hostWith(dir, [token("prometheus", 365), token("unused", 365), token("once", 365)]);
+  assert.deepEqual(await review(1, "once"), []);
+  assert.deepEqual(await review(334, "prometheus"), []);
+  assert.deepEqual(await review(335), [
+    'info object:tokens/prometheus (1): token "prometheus" is only valid until 1971-01-01',
+  ]);
+  assert.deepEqual(await review(365), [
+    'info object:tokens/prometheus (2): token "prometheus" has expired on 1971-01-01',
+  ]);
+  assert.deepEqual(await review(396), []);
+});
+
+Deno.test("short-lived tokens and accounts are not reported", async () => {
+  await using dir = await TempDir.create();
+  const review = hostWith(dir, [token("default", 30), token("ann", 40, { account: {} })]);
+  assert.deepEqual(await review(29, "default", "ann"), []);
+});
+
+Deno.test("a target's certificate is reported unless its successor is trusted too", async () => {
+  await using dir = await TempDir.create();
+  const { certificate } = await foundAuthority(CLUSTER, Date.now());
+  const end = Date.parse(new X509Certificate(certificate).validTo) / DAY_MS;
+  assert.deepEqual(await hostWith(dir, [], certificate)(end - 31), []);
+  assert.match(
+    String(await hostWith(dir, [], certificate)(end - 29)),
+    /^info object:notify\/ops .* only valid until/,
+  );
+  const next = await foundAuthority(CLUSTER, Date.now() + 100 * DAY_MS);
+  assert.deepEqual(await hostWith(dir, [], certificate + next.certificate)(end - 29), []);
+});
