@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SERIAL_LOGS_ROOT, serialLogPath } from "../model/paths.ts";
+import { isDrill } from "../model/storage/drill.ts";
 import { isUuid } from "../model/uuid.ts";
 import { readTail } from "../posix/read_tail.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
@@ -13,6 +14,8 @@ export const SERIAL_LOG_BYTES = 256 * 1024;
 const FILE_MAX_BYTES = 4 * 1024 * 1024;
 /** The file of a guest that arrives is there before its VM is known. */
 const ARRIVAL_MS = 600_000;
+/** QEMU's log of a drill that has not passed may say why. No later guest has its name. */
+const DRILL_LOG_MS = 86_400_000;
 
 /**
  * What guests have printed on their serial consoles on this host. QEMU appends it to one file for each VM,
@@ -38,16 +41,18 @@ export class SerialLogs {
   }
 
   /**
-   * Shortens files that have grown too large, and removes those of VMs that this host no longer has.
+   * Shortens files that have grown too large, and removes those of VMs that this host no longer has, and
+   * the logs that drills have left.
    * @param now UTC milliseconds
    */
   async tidy(isHere: (uuid: string) => boolean, now: number): Promise<void> {
     for (const { name } of await unlessMissing(Array.fromAsync(Deno.readDir(this.#directory))) ?? []) {
       const [uuid, path] = [name.slice(0, UUID_LENGTH), `${this.#directory}/${name}`];
-      if (!isUuid(uuid) || !path.startsWith(this.path(uuid))) continue;
+      if (!isUuid(uuid) || !isDrill(uuid) && !path.startsWith(this.path(uuid))) continue;
       const file = await unlessMissing(Deno.stat(path));
       if (file === undefined) continue;
-      if (!isHere(uuid) && now - (file.mtime?.getTime() ?? now) > ARRIVAL_MS) {
+      const keptMs = isDrill(uuid) ? DRILL_LOG_MS : ARRIVAL_MS;
+      if (!isHere(uuid) && now - (file.mtime?.getTime() ?? now) > keptMs) {
         await unlessMissing(Deno.remove(path));
       } else if (path === this.path(uuid) && file.size > FILE_MAX_BYTES) {
         await Deno.writeFile(rotated(path), await readTail(path, SERIAL_LOG_BYTES), { mode: 0o600 });

@@ -15,3 +15,8 @@ export async function readQemuLog(
   const rotated = await readLog(`${path}.0`, rest) ?? await readLog(`${path}.1`, rest) ?? "";
   return rotated + (await readLog(path, maxBytes) ?? "");
 }
+
+/** For a domain whose name is never used again. If this fails, the log is left to `SerialLogs.tidy`. */
+export async function removeQemuLog(name: string): Promise<void> {
+  await Deno.remove(`${SERIAL_LOGS_ROOT}/${name}.log`).catch(() => {});
+}

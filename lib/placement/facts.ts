@@ -68,6 +68,8 @@ export interface PlacementVm extends Resident, Demand {
   readonly refused?: ReadonlyMap<string, MigrationObstacle> | undefined;
   /** A VM that is off needs no new host when its own is lost, and costs nothing to move. */
   readonly isOff?: boolean | undefined;
+  /** A rebalancing leaves it alone, since a migration would interrupt its backup, or other long work on its disks. */
+  readonly isBusy?: boolean | undefined;
   /** Why it cannot leave its host at all. */
   readonly bound?: string | undefined;
 }

@@ -57,7 +57,9 @@ class Search {
     this.#limits = limits;
     const usable = placement.hosts.filter(({ closed, isPrototype }) => !closed && !isPrototype);
     this.#hosts = new Set(usable.map(({ uuid }) => uuid));
-    const movable = vms.filter(({ host, bound }) => bound === undefined && this.#hosts.has(host));
+    const movable = vms.filter(({ host, bound, isBusy }) =>
+      bound === undefined && !isBusy && this.#hosts.has(host)
+    );
     this.#on = Map.groupBy(movable.sort(cheapestFirst), ({ host }) => host);
   }
 

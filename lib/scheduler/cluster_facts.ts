@@ -88,7 +88,8 @@ export class ClusterFacts {
     const vms = known.map((vm) => {
       const its = needs.get(keyOf(vm)) ?? unknownNeeds(vm);
       const arch = inventory.host(vm.host)?.def.cpuarch.arch;
-      return { ...reach.vm(vm, its), arch, isOff: OFF.includes(vm.lastrunstate), isDormant: its.dormant };
+      const isOff = OFF.includes(vm.lastrunstate);
+      return { ...reach.vm(vm, its), arch, isOff, isDormant: its.dormant, isBusy: its.busy };
     });
     return { hosts: hosts.map((host) => reach.host(host)), vms };
   }

@@ -21,6 +21,8 @@ import type { Storage } from "../storage/host/storage.ts";
 import type { Survey, SurveyQuestion, VmNeeds } from "../wire/surveys.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
+import type { VmQueue } from "../vm/queue/queue.ts";
+import { COPIES } from "../vm/queue/rules.ts";
 
 const SETTINGS_MS = 1_000;
 
@@ -35,6 +37,7 @@ export interface OwnSurveyOptions {
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly equipment: Pick<Equipment, "lacks">;
   readonly storage: Pick<Storage, "disks">;
+  readonly vms: { readonly primitives: { readonly queue: Pick<VmQueue, "has"> } };
   readonly poolWatch: { list(): readonly Pick<PoolView, "path" | "fault">[] };
 }
 
@@ -113,6 +116,7 @@ export class OwnSurvey {
       ...needs,
       mhz: Math.round(stats.mhz_used),
       ...this.#o.monitor.isDormant(uuid) && { dormant: true },
+      ...this.#o.vms.primitives.queue.has(uuid, ...COPIES, "merge", "sparsify") && { busy: true },
     }];
   }
 }

@@ -46,6 +46,7 @@ export const SurveySchema = z.object({
     memory: Count,
     hp: z.boolean(),
     dormant: z.boolean().optional().openapi({ description: "It is off, and takes no headroom" }),
+    busy: z.boolean().optional().openapi({ description: "A migration would interrupt work on its disks" }),
     vcpus: Count,
     mhz: Count,
     nets: z.array(Net),

@@ -3,14 +3,14 @@
  * Backups: full and incremental copies of a VM, their schedules, off-site copies, restores and drills.
  *
  * server/backups.ts takes a backup, by QEMU's dirty bitmaps (guest_backup.ts) or the storage's own snapshots
- * (native_backup.ts). schedule.ts runs the jobs for this host's VMs, and gaps.ts reports those that are late.
+ * (native_backup.ts). schedule.ts runs the jobs for this host's VMs, check_schedule.ts their verifications and
+ * drills, and gaps.ts reports what is late.
  * offsite.ts and targets.ts drive restic, and vault/ pulls backups from another cluster. model/restore/ plans
  * a restore, and server/restores.ts runs it as a create or an update. That is why the store itself,
  * storage/backups/, belongs to the core.
  */
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
-import { newIdOfHost } from "../../model/cluster/host_id.ts";
 import { STREAMS_CAPABILITY } from "../../model/disk_stream.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
@@ -33,6 +33,7 @@ import { VaultService } from "./server/vault/service.ts";
 import type { VaultHost } from "./server/vault/site.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
+import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.ts";
 import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
 import { lacksCapability, requireOnAllHosts } from "../../api/upgraded_hosts.ts";
 import { addProtectionOperation, PROTECTION_CAPABILITY } from "./routes/protection.ts";
@@ -185,9 +186,8 @@ function registerJobs(
   service: BackupService,
   vaults: VaultService,
 ): void {
-  const { hostUuid, operations, storage } = core;
-  const track: Track = (op, vm, work, objects) =>
-    operations.run({ id: newIdOfHost(hostUuid), op, vm, objects, by: "schedule" }, work).done;
+  const { storage } = core;
+  const track: Track = scheduledOperations(core);
   const logFailure = (error: unknown): void => logPeriodicFailure(log, "cannot run a backup job", error);
   const isUnsure = (): boolean => core.unsure() !== undefined;
 
@@ -201,7 +201,9 @@ function registerJobs(
     if (await storage.refusal({ atGlance: true }) === undefined) await service.sweepBitmaps();
   });
   every(15_000, "look for missed backups", () => service.reportBackupGaps(isUnsure()));
-  every(60_000, "maintain the backup targets", () => service.maintainTargets(track));
+  every(60_000, "maintain the backup targets", () => {
+    inBackground(service.maintainTargets(track).catch(logFailure));
+  });
   every(15_000, "pull backups", async () => {
     if (vaults.hasSources && await storage.refusal({ atGlance: true }) === undefined) {
       await vaults.pull(track);
@@ -210,7 +212,9 @@ function registerJobs(
   every(60_000, "read the receipts of vaults", async () => {
     if (await storage.refusal({ atGlance: true }) === undefined) await vaults.reportReceipts();
   });
-  every(60_000, "verify backups", () => service.verifyBackups(track, (field) => vaults.rules(field)));
+  every(60_000, "verify backups", () => {
+    inBackground(service.verifyBackups(track, (field) => vaults.rules(field)).catch(logFailure));
+  });
   every(60_000, "check older backups", () => service.reviewOlderBackups());
   every(15_000, "look for partial backups", async () => {
     if (await storage.refusal({ atGlance: true }) === undefined) await service.reportPartialBackups();

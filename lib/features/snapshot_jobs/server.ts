@@ -8,7 +8,6 @@
  */
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
-import { newIdOfHost } from "../../model/cluster/host_id.ts";
 import type { ClusterObjects } from "../../registry/cluster_objects.ts";
 import { inBackground } from "../../std/background.ts";
 import { once } from "../../std/once.ts";
@@ -16,6 +15,7 @@ import { addSnapshotJobOperations } from "./routes/jobs.ts";
 import { SNAPSHOT_JOBS, type StoredJob } from "./schema/job.ts";
 import type { JobRunner } from "./server/runner.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
+import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.ts";
 
 const CAPABILITY = "snapshot_jobs";
 
@@ -50,13 +50,14 @@ export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<
 };
 
 async function openRunner({ core, context: { clock, log, health } }: FeatureHost): Promise<JobRunner> {
-  const { hostUuid, inventory, hypervisor, operations, cluster, vms } = core;
+  const { hostUuid, inventory, hypervisor, cluster, vms } = core;
   const { JobRunner } = await import("./server/runner.ts");
   return new JobRunner({
     snapshots: await vms.disks.snapshots(),
     definitionOf: (vm) => hypervisor.definition(vm),
     queue: vms.primitives.queue,
-    track: (op, vm, work) => operations.run({ id: newIdOfHost(hostUuid), op, vm, by: "schedule" }, work).done,
+    closing: vms.primitives.work.closing,
+    track: scheduledOperations(core),
     runsJobs: (host) =>
       host === hostUuid || (cluster.member(host)?.peer.capabilities.has(CAPABILITY) ?? true),
     isAtRemote(vm) {

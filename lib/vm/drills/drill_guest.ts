@@ -5,6 +5,7 @@ import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts"
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
+import { removeQemuLog } from "../../libvirt/qemu_log.ts";
 import { orRefusal, VirtxError } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
 import type { Vmdef } from "../../model/vm.ts";
@@ -56,13 +57,15 @@ export async function bootDrill(
   return `its guest agent did not answer within ${deadlineS} s`;
 }
 
-/** Ends the guest, also one that an earlier virtxd has left. */
+/** Ends the guest, also one that an earlier virtxd has left. Its log only stays if it has not passed. */
 export async function endDrill(
   { hypervisor, storage }: { readonly hypervisor: Hypervisor; readonly storage: Pick<Storage, "tpm"> },
   uuid: string,
+  hasPassed: boolean = false,
 ): Promise<void> {
   if (await hypervisor.isActive(uuid).catch(ignoreNotFound)) {
     await hypervisor.destroy(uuid, { graceful: false }).catch(ignoreNotFound);
   }
   await storage.tpm.dropDrill(uuid);
+  if (hasPassed) await removeQemuLog(uuid);
 }

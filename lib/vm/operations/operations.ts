@@ -13,6 +13,7 @@ import {
   unlessCancelled,
   type WorkflowControl,
 } from "./operation_handle.ts";
+import { isCollision } from "./collision.ts";
 import { OperationFile } from "./operation_file.ts";
 import {
   failedBy,
@@ -35,6 +36,8 @@ const KEPT_MS = 24 * 60 * 60 * 1000;
 const KEPT_MAX = 10_000;
 /** How long a cancellation waits for the operation to end. */
 const CANCEL_TIMEOUT_MS = 30_000;
+/** Those who ask again by themselves. */
+const REPEATING: readonly (string | undefined)[] = ["schedule", "rebalancing"];
 
 /** What an operation works on, if that is not one VM. */
 export interface OperationTargets {
@@ -307,7 +310,9 @@ export class Operations implements Disposable {
       if (isDefect(error)) {
         this.#o.log.defect("operation failed with an internal error", error, { operation: id, op, vm });
       }
-      await this.#end(kept, failedBy(error));
+      // A schedule repeats what has met other work, so that is no failure.
+      const isPostponed = REPEATING.includes(kept.operation.by) && isCollision(error);
+      await this.#end(kept, { ...failedBy(error), ...isPostponed && { state: "cancelled" } });
       throw error;
     }
     const { warningDetail: warning, undone } = course;

@@ -117,7 +117,8 @@ export class Lane {
     const lasting = obstructions.find(({ verdict }) => verdict.reason !== "lock");
     const refusal = obstructions.find(({ verdict }) => verdict.action === "refuse");
     const blockedBy = (refusal ?? lasting ?? lock)?.other ??
-      ahead.find((earlier) => this.#mustFollow(entry, earlier)) ?? this.#requestBefore(entry);
+      ahead.find((earlier) => this.#mustFollow(entry, earlier)) ?? this.#requestBefore(entry) ??
+      this.#readyBefore(entry);
     const closed = this.#o.closed();
     if (entry.reservation) {
       const { reservation } = entry;
@@ -160,6 +161,11 @@ export class Lane {
     const { reservation } = earlier;
     // A capture may turn into a long copy just before a request that has waited tries again.
     const isRequestNext = earlier.origin === "user" && reservation?.readySince !== undefined;
+    // Work that was told that the VM is free must not find it taken by a backup that was told the same.
+    const isBackupNext = earlier.kind === "backup" && reservation?.readySince !== undefined;
+    if (entry.reservation && isBackupNext) {
+      return !this.#isPast((reservation.readySince ?? 0) + RESERVATION_MS);
+    }
     if (entry.kind !== "backup" && !(entry.kind === "capture" && isRequestNext)) return false;
     const kind = entry.kind === "capture" ? "staging" : entry.kind;
     if (decide({ kind, origin: entry.origin }, earlier).action === "beside") return false;
@@ -176,6 +182,18 @@ export class Lane {
     const last = this.#lastRequest;
     if (last === undefined || kind !== "backup" || origin !== "schedule" || isStep) return undefined;
     return this.#isPast(last.endedAt + NEXT_STEP_MS) ? undefined : last.entry;
+  }
+
+  /** A backup's place is not ready while shorter work, which was told that the VM is free, is on its way. */
+  #readyBefore({ kind, origin, reservation }: Entry): Entry | undefined {
+    if (kind !== "backup" || origin !== "schedule" || !reservation || reservation.readySince !== undefined) {
+      return undefined;
+    }
+    return this.waiting.values().find((other) => {
+      const readySince = other.reservation?.readySince;
+      return other.kind !== "backup" && readySince !== undefined &&
+        !this.#isPast(readySince + RESERVATION_MS);
+    });
   }
 
   #interruptFor(entry: Entry, obstructions: readonly Obstruction[]): void {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { SERIAL_LOG_BYTES, SerialLogs } from "../../../lib/host/serial_logs.ts";
+import { newDrillUuid } from "../../../lib/model/storage/drill.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 const [HERE, GONE] = [crypto.randomUUID(), crypto.randomUUID()];
@@ -33,4 +34,14 @@ Deno.test("only the logs of VMs that have left are removed, and not while one ma
   };
   assert.equal((await left(Date.now())).length, 4);
   assert.deepEqual(await left(Date.now() + HOUR_MS), kept.sort());
+});
+
+Deno.test("QEMU's log of a drill is removed after a day", async () => {
+  await using directory = await TempDir.create();
+  await Deno.writeTextFile(directory.at(`${newDrillUuid()}.log`), "x");
+  const countAfter = async (hours: number) => {
+    await new SerialLogs(directory.path).tidy(() => false, Date.now() + hours * HOUR_MS);
+    return [...Deno.readDirSync(directory.path)].length;
+  };
+  assert.deepEqual([await countAfter(23), await countAfter(25)], [1, 0]);
 });

@@ -59,6 +59,8 @@ Deno.test("a rebalancing mends a broken rule, and makes no move that gains too l
   assert.deepEqual(rebalance(hosts, pair, limits).moves.map(({ vm, target, gain }) => [vm, target, gain]), [
     ["x", "b", 'where it is, it has VM "y" of anti-affinity group "db"'],
   ]);
+  const busy = pair.map((one) => ({ ...one, isBusy: one.name === "x" }));
+  assert.deepEqual(rebalance(hosts, busy, limits).moves.map(({ vm }) => vm), ["y"], "x is being backed up");
   const plain = pair.map(({ name }) => vm(name, 100, undefined, { host: "a" }));
   assert.deepEqual(rebalance(hosts, plain, limits).moves, []);
 });

@@ -102,7 +102,8 @@ export class Drills implements DrillUseCases {
     const target = { uuid, def, files, context: monitor.context(def.firmware), reach: shared.reach };
     const { xml, warnings } = restoredXml(saved && new TextDecoder().decode(saved), target);
     for (const warning of warnings) control?.warn(warning);
-    held.defer(() => this.end(uuid));
+    let hasPassed = false;
+    held.defer(() => endDrill(this.o, uuid, hasPassed));
     const variables = await store.readState(backup, STORED_VARIABLES), tpm = tpmOf(uuid, xml);
     if (variables) await bench.file(STORED_VARIABLES, variables);
     const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
@@ -117,12 +118,13 @@ export class Drills implements DrillUseCases {
       deadlineS,
       signal,
     );
+    hasPassed = reason === "";
     const seconds = Math.ceil((performance.now() - began) / 1_000);
     const picture = await hypervisor.screens.picture(uuid).catch((error) => {
       if (isDefect(error)) throw error; // otherwise it has ended, or has no display
       return undefined;
     });
-    const test = { time: clock(), passed: reason === "", seconds, reason, screenshot: picture !== undefined };
+    const test = { time: clock(), passed: hasPassed, seconds, reason, screenshot: picture !== undefined };
     await store.recordTest(backup, test, picture);
     return test;
   }

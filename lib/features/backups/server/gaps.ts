@@ -9,7 +9,7 @@ import { backupRuleOf } from "../../../model/storage/backup.ts";
 import { nextRun } from "../../../model/storage/calendar.ts";
 import { coversNoVm, inAnyState, vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
 import { GapReports } from "../../../scheduler/jobs/gap_reports.ts";
-import { isLate, timeText } from "../../../scheduler/jobs/timing.ts";
+import { isLate, timeText, UPKEEP_LATE_MS } from "../../../scheduler/jobs/timing.ts";
 import type { Clock } from "../../../std/clock.ts";
 import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import type { StoredJob } from "../schema/jobs.ts";
@@ -17,13 +17,13 @@ import { jobOf, keyOf, type PlanStatus } from "./plans.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { associationsText } from "../../../model/association.ts";
 
-const UPLOAD_LATE_MS = 86_400_000;
 /** How often the backups of a VM that has left its job are read again. Somebody may have deleted them. */
 const REREAD_MS = 900_000;
 
 const STAGES = {
   slot: "other hosts have all of the job's slots (--max-hosts)",
   queue: "it waits for other backups",
+  vm: "it waits for other work on the VM",
   running: "it is still running",
 } as const;
 
@@ -70,8 +70,8 @@ export class BackupGaps {
     this.#reports = new GapReports(options.health);
   }
 
-  /** Reports this host's backups and uploads that are late. */
-  reportLate(plans: Iterable<PlanStatus>): void {
+  /** Reports this host's backups and uploads that are late. @param others folds and checks that are */
+  reportLate(plans: Iterable<PlanStatus>, others: Iterable<readonly [string, Fault]> = []): void {
     const now = this.#o.clock();
     const watched = new Map<string, Watched>();
     const faults = new Map<string, Fault>();
@@ -105,16 +105,14 @@ export class BackupGaps {
       known.missed = isMissed ? due : undefined;
       if (isMissed) {
         const whose = job ? msg`the backup of job "${job.name}"` : msg`its scheduled backup`;
-        report(
-          "backup",
-          msg`${whose} was due at ${safe(timeText(due))}${safe(plan.stage ? `; ${STAGES[plan.stage]}` : "")}`,
-        );
+        const why = plan.obstacle ?? (plan.stage && safe(STAGES[plan.stage]));
+        report("backup", msg`${whose} was due at ${safe(timeText(due))}${why ? msg`; ${why}` : ""}`);
       }
 
       if (!plan.behind) known.behind = undefined;
       else if (!known.behind || known.behind.uploaded !== plan.uploaded) {
         known.behind = { since: now, uploaded: plan.uploaded };
-      } else if (now - known.behind.since >= UPLOAD_LATE_MS) {
+      } else if (now - known.behind.since >= UPKEEP_LATE_MS) {
         const since = timeText(known.behind.since);
         report(
           "upload",
@@ -122,6 +120,7 @@ export class BackupGaps {
         );
       }
     }
+    for (const [key, fault] of others) faults.set(key, fault);
     this.#watched = watched;
     this.#reports.replace("backup_late", faults);
   }

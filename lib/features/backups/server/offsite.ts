@@ -29,7 +29,7 @@ import {
   VERIFIED,
 } from "../../../storage/backups/layout.ts";
 import { toMiB } from "../../../storage/image.ts";
-import { type Restic, ResticError } from "./restic/restic.ts";
+import { busyIfLocked, type Restic, ResticError } from "./restic/restic.ts";
 import { type BackupSnapshot, listSnapshots, tagsOf } from "./restic/snapshots.ts";
 import { Staging } from "./restic/staging.ts";
 import type { StoredTarget } from "../schema/targets.ts";
@@ -105,6 +105,11 @@ export class Offsite {
         return { ...backup, own: own.has(one) };
       });
     });
+  }
+
+  /** For a schedule, to which another host's lock on the repository is a collision. */
+  uploadIfFree(transfer: Transfer, control: OperationControl): Promise<BackupTransfer> {
+    return this.upload(transfer, control).catch(busyIfLocked);
   }
 
   /** Makes a backup with its chain one snapshot. May be repeated. */

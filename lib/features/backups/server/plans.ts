@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { MessageLike } from "../../../model/message.ts";
 import type { OperationObject } from "../../../model/operation.ts";
 import type { BackupRule } from "../../../model/storage/backup.ts";
 import type { StoredJob } from "../schema/jobs.ts";
@@ -21,10 +22,12 @@ export interface PlanStatus extends BackupPlan {
   readonly uploaded?: number | undefined;
   /** 1 if there is a later one. */
   readonly behind?: number | undefined;
-  /** What a backup that is due is doing: it waits for a slot of `maxhosts` or for its turn, or it runs. */
-  readonly stage?: "slot" | "queue" | "running" | undefined;
+  /** What a backup that is due is doing: it waits for a slot of `maxhosts`, other backups or its VM, or runs. */
+  readonly stage?: "slot" | "queue" | "vm" | "running" | undefined;
+  /** What its VM is busy with, or what has interrupted its last attempt. */
+  readonly obstacle?: MessageLike | undefined;
   /** What has become of a job's run that was requested at this time. */
-  readonly run?: { readonly requested: number; readonly outcome: RunOutcome };
+  readonly run?: { readonly requested: number; readonly outcome: RunOutcome } | undefined;
 }
 
 /** How often the backups of a VM are verified, or booted. */

@@ -1,37 +1,30 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../../diagnostics/defect.ts";
-import { type Fault, type Health } from "../../../diagnostics/health.ts";
+import type { Fault, Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
-import {
-  type Backup,
-  BACKUP_DEADLINE_S,
-  type BackupRule,
-  COMPARE_EVERY,
-  DRILL_DEADLINE_S,
-} from "../../../model/storage/backup.ts";
-import { drillFailure } from "../../../model/storage/drill.ts";
+import { type Backup, BACKUP_DEADLINE_S, COMPARE_EVERY } from "../../../model/storage/backup.ts";
 import { errorDetail } from "../../../model/error.ts";
 import { type Keep, keepTotal } from "../../../model/storage/retention.ts";
-import { isGood, isRestorable, isTrusted, latestThat } from "../../../model/storage/backup_verdict.ts";
+import { isRestorable, latestThat } from "../../../model/storage/backup_verdict.ts";
 import { expiredBackups, unretainedBackups } from "../../../model/storage/backup_retention.ts";
 import { mention, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
-import type { HeldSlot, WorkSlots } from "../../../registry/work_slots.ts";
-import { Deferrals, RETRY_MS } from "../../../scheduler/jobs/deferrals.ts";
-import { dueTime } from "../../../scheduler/jobs/timing.ts";
-import { forEachConcurrently } from "../../../std/concurrently.ts";
+import type { WorkSlots } from "../../../registry/work_slots.ts";
+import { Deferrals } from "../../../scheduler/jobs/deferrals.ts";
+import { makingRoom, RETRY_MS, setbackOf } from "../../../scheduler/jobs/retries.ts";
+import { dueTime, isLate, UPKEEP_LATE_MS } from "../../../scheduler/jobs/timing.ts";
+import { runWhenFree, type ScheduleQueue, type VmsAtWork, Workers } from "../../../scheduler/jobs/workers.ts";
+import { awaitedLater } from "../../../std/background.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import type { Clock } from "../../../std/clock.ts";
 import type { BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import type { Backups } from "./backups.ts";
+import { JobSlots, type SlotShare } from "./job_slots.ts";
 import type { Offsite } from "./offsite.ts";
 import { type BackupPlan, jobOf, keyOf, type PlanStatus, type Track } from "./plans.ts";
-import type { DrillUseCases } from "./use_cases.ts";
+import { failureOf, latenessOf } from "./schedule_faults.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { RunOutcome } from "../schema/job_runs.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 
-/** How many of a job's slots a waiting host tries at each pass. */
-const SLOT_TRIES = 4;
 /** How long a fold waits before it looks again whether its backups are still being read. */
 const FOLD_RETRY_MS = 60_000;
 /** How often retention reads a whole chain, as long as it only drops backups of that same chain. */
@@ -40,8 +33,12 @@ const BASES_TRUSTED_MS = 7 * 86_400_000;
 /** Dependencies of {@link BackupSchedule}. */
 export interface BackupScheduleOptions {
   readonly backups: Pick<Backups, "take" | "delete" | "isUnchangedSince" | "scrub" | "folds">;
-  readonly store: Pick<BackupStore, "list" | "describe" | "probe">;
-  readonly slots: WorkSlots;
+  readonly store: Pick<BackupStore, "list" | "describe">;
+  readonly queue: ScheduleQueue;
+  readonly slots: Pick<WorkSlots, "take">;
+  readonly closing?: AbortSignal;
+  /** How often the backups are read while none is due. Default: {@link RETRY_MS}. */
+  readonly recheckMs?: number;
   readonly offsite: () => Promise<Offsite>;
   readonly clock: Clock;
   readonly log: Logger;
@@ -52,6 +49,10 @@ export type { Track };
 
 type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   readonly key: string;
+  /** Its keys in {@link Deferrals} and Health. */
+  readonly causes: Readonly<Record<Kind, string>>;
+  /** Set from when its backup is found due until that attempt has ended. */
+  isUnderWay?: boolean;
   /** The last pass without this plan. A new VM has not missed the runs before that. */
   addedAt: number;
   /** When it last ran here. That makes no backup of an unchanged VM. */
@@ -66,26 +67,33 @@ type PlanState = { -readonly [K in keyof PlanStatus]: PlanStatus[K] } & {
   folding?: "running" | "done" | undefined;
   /** When a fold that had to wait for a reader is tried again. */
   foldAt?: number;
+  /** Since when a fold is known to be due. */
+  foldDue?: number | undefined;
+  /** Set while a fold waits for its worker, or runs. */
+  isFoldUnderWay?: boolean;
 };
 
-type Kind = "backup" | "upload" | "verification" | "drill" | "fold";
+type Kind = "backup" | "upload" | "fold";
 
 /**
- * Backs up, uploads and verifies the VMs of this host, by jobs and by their own rules. The backups themselves
+ * Backs up, prunes and uploads the VMs of this host, by jobs and by their own rules. The backups themselves
  * tell what is due, so the schedule follows a VM to any host.
  */
 export class BackupSchedule {
   readonly #o: BackupScheduleOptions;
-  /** By kind and key. */
   readonly #deferrals: Deferrals;
+  readonly #workers = new Workers();
+  readonly #slots: JobSlots;
   #plans = new Map<string, PlanState>();
   #lastPass = 0;
   readonly #lanes = new KeyedMutex();
-  readonly #vms = new KeyedMutex();
+  /** One backup with its retention, or one fold, at a time for each VM. */
+  readonly #atWork: VmsAtWork = new Map();
 
   constructor(options: BackupScheduleOptions) {
     this.#o = options;
     this.#deferrals = new Deferrals(options);
+    this.#slots = new JobSlots(options.slots);
   }
 
   get status(): Iterable<PlanStatus> {
@@ -93,188 +101,196 @@ export class BackupSchedule {
   }
 
   /**
-   * Makes and uploads the backups that are due. Calls may overlap: each job and each target has its own lane,
-   * so that a slow one delays no other.
+   * Makes, folds and uploads the backups that are due. Calls may overlap: each job has its own workers and
+   * each target its own lane, so that a slow one delays no other.
    * @param plans all of this host
    */
   async runDue(plans: readonly BackupPlan[], track: Track): Promise<void> {
     const earlier = this.#plans;
-    this.#plans = new Map(plans.map((plan) => {
+    this.#plans = new Map();
+    for (const plan of plans) {
       const key = keyOf(plan);
-      return [key, Object.assign(this.#plans.get(key) ?? { key, addedAt: this.#lastPass, ran: 0 }, plan)];
-    }));
+      const state = earlier.get(key) ?? newPlanState(plan, this.#lastPass);
+      state.rule = plan.rule;
+      this.#plans.set(state.key, state);
+      earlier.delete(key);
+    }
     this.#lastPass = this.#o.clock();
-    this.#forget("backup", (key) => this.#plans.has(key));
-    this.#forget("fold", (key) => this.#plans.has(key));
-    for (const key of earlier.keys()) if (!this.#plans.has(key)) this.#o.health?.clear(`suspect ${key}`);
-    this.#forget("upload", (key) => this.#plans.get(key)?.pending !== undefined);
-    const inLanes = (by: "name" | "target", run: (plans: readonly PlanState[]) => Promise<void>) =>
-      [...Map.groupBy(this.#plans.values(), (plan) => `${by} ${jobOf(plan)?.[by] ?? ""}`)]
-        .filter(([lane]) => !this.#lanes.isLocked(lane))
-        .map(([lane, plans]) => this.#lanes.run(lane, () => run(plans)));
+    for (const { key, causes } of earlier.values()) {
+      for (const cause of Object.values(causes)) this.#deferrals.forget(cause);
+      this.#o.health?.clear(`suspect ${key}`);
+    }
+    const uploads: PlanState[] = [];
+    for (const plan of this.#plans.values()) {
+      if (plan.pending === undefined) this.#deferrals.forget(plan.causes.upload);
+      else uploads.push(plan);
+    }
+    const byJob = Map.groupBy(this.#plans.values(), (plan) => jobOf(plan)?.name ?? "");
+    const byTarget = Map.groupBy(uploads, (plan) => jobOf(plan)?.target ?? "");
     await Promise.all([
-      ...inLanes("name", async (plans) => {
-        await this.#backUpAll(plans, track);
-        // Last, so that no VM's backup waits for another's fold.
-        for (const plan of plans) await this.#fold(plan, track);
-      }),
-      ...inLanes("target", (plans) => this.#uploadAll(plans, track)),
+      ...Array.from(byJob, ([job, plans]) => this.#runJob(job, plans, track)),
+      ...Array.from(byTarget, ([target, plans]) => this.#uploadAll(target, plans, track)),
     ]);
   }
 
-  /** Verifies the backups that are due. */
-  async verify(rules: ReadonlyMap<string, Pick<BackupRule, "everyMs">>, track: Track): Promise<void> {
-    const { backups, store, clock } = this.#o;
-    await this.#runDue("verification", rules, async (vm, { everyMs }) => {
-      const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
-      const times = all.map(({ verified, taken }) => verified || taken);
-      if (times.every((time) => Math.abs(now - time) < everyMs)) return Math.min(now, ...times) + everyMs;
-      // All at once, so that shared bases are read once per interval.
-      await track("BackupVerify", vm, async (control) => void await backups.scrub(vm, all, control));
-      return clock() + everyMs;
-    });
-  }
-
-  /** Boots the latest backup of each VM that is due. A failure is reported until a drill passes. */
-  async test(
-    rules: ReadonlyMap<string, Pick<BackupRule, "everyMs">>,
-    track: Track,
-    drills: () => Promise<Pick<DrillUseCases, "run">>,
-  ): Promise<void> {
-    const { store, clock } = this.#o;
-    await this.#runDue("drill", rules, async (vm, { everyMs }) => {
-      const all = await store.describe(await store.list(vm, (await store.probe()).answering)), now = clock();
-      const latest = latestThat(all, isGood, isTrusted, isRestorable);
-      const last = all.findLast(({ test }) => test);
-      if (latest === undefined) return now + Math.min(everyMs, RETRY_MS);
-      if (last?.test && Math.abs(now - last.test.time) < everyMs) {
-        if (last.test.passed) return Math.min(now, last.test.time) + everyMs;
-        if (last === latest) throw drillFailure(last.name, last.test);
-      }
-      await track(
-        "BackupTest",
-        vm,
-        async (control) => (await drills()).run(vm, latest.name, DRILL_DEADLINE_S, control),
-      );
-      return clock() + everyMs;
-    });
-  }
-
-  /** @param run returns when it is due again */
-  async #runDue<Rule extends Pick<BackupRule, "everyMs">>(
-    kind: Kind,
-    rules: ReadonlyMap<string, Rule>,
-    run: (vm: string, rule: Rule) => Promise<number>,
-  ): Promise<void> {
-    this.#forget(kind, (vm) => rules.has(vm));
-    for (const [vm, rule] of rules) {
-      await this.#unlessDeferred(kind, { key: vm, vm, rule }, () => run(vm, rule));
+  /** The folds that are overdue although they have not failed, by a key that stays the same. */
+  *lateFolds(): Generator<readonly [string, Fault]> {
+    const now = this.#o.clock();
+    for (const plan of this.#plans.values()) {
+      const { vm, causes, foldDue, folding } = plan;
+      if (foldDue === undefined || this.#deferrals.hasFailed(causes.fold)) continue;
+      if (!isLate(now - foldDue, () => false, UPKEEP_LATE_MS)) continue;
+      const why = folding === "running" ? "it is still running" : "it waits for other work on backups";
+      yield [causes.fold, latenessOf({ kind: "fold", vm, job: jobOf(plan)?.name }, foldDue, why)];
     }
   }
 
-  #forget(kind: Kind, stays: (key: string) => boolean): void {
-    this.#deferrals.forget((cause) => cause.startsWith(`${kind} `) && !stays(cause.slice(kind.length + 1)));
+  #isWanted(plan: PlanState): boolean {
+    return this.#plans.get(plan.key) === plan && !this.#o.closing?.aborted;
   }
 
-  /**
-   * Reports and retries a failure. @param run returns when it is due again, or undefined if it is still due
-   */
-  async #unlessDeferred(
-    kind: Kind,
-    { key, vm, rule }: { key: string; vm: string; rule: { everyMs?: number; name?: string; label?: string } },
-    run: () => Promise<number | undefined>,
-  ): Promise<void> {
-    const { name: job, label } = rule;
-    const of = job ? msg` of job "${job}"` : label ? msg` of ${label}` : "";
-    await this.#deferrals.unlessDeferred(`${kind} ${key}`, rule, run, (error) => {
-      logFailure(this.#o.log, "warn", `a scheduled ${kind} has failed`, error, { vm, job });
-      return {
-        code: kind === "upload" ? "backup_upload_failed" : "backup_failed",
-        subject: `vm:${vm}`,
-        ...job && { objects: [`backup-jobs/${job}`] },
-        reason: msg`a scheduled ${safe(kind)}${of} has failed: ${errorDetail(error)}`,
-      };
-    });
+  /** Reports and retries a failure. @param run returns when it is due again, or undefined if it still is */
+  #unlessDeferred(kind: Kind, plan: PlanState, run: () => Promise<number | undefined>): Promise<void> {
+    return this.#deferrals.unlessDeferred(
+      plan.causes[kind],
+      plan.rule,
+      run,
+      (error) => failureOf({ kind, vm: plan.vm, job: jobOf(plan)?.name }, error, this.#o.log),
+    );
   }
 
   /** @param plans those of one job, or all VMs' own */
-  async #backUpAll(plans: readonly PlanState[], track: Track): Promise<void> {
-    const due: PlanState[] = [];
-    for (const plan of plans) {
-      const rule = JSON.stringify(plan.rule);
-      // A host may wait hours for a slot, and must not read all of its backups at each pass.
-      if (plan.stage === "slot" && plan.dueBy === rule) due.push(plan);
-      else {
-        plan.stage = undefined;
-        plan.dueBy = rule;
-        await this.#unlessDeferred(
-          "backup",
-          plan,
-          () =>
-            recordingRun(plan, async (record, requested) => {
-              const next = await this.#refreshStatus(plan);
-              if (next === undefined) due.push(plan);
-              // It ran before a restart, or on the VM's previous host.
-              else if (!plan.run) record((plan.latest?.taken ?? -1) >= requested ? "completed" : "skipped");
-              return next;
-            }),
-        );
-      }
-    }
-    const job = due[0] && jobOf(due[0]);
-    await using slot = job?.maxhosts ? await this.#takeSlot(job.name, job.maxhosts) : null;
-    for (const plan of due) plan.stage = slot === undefined ? "slot" : "queue";
-    if (slot === undefined) return;
-    await forEachConcurrently(job?.parallel ?? 1, due, (plan) =>
-      this.#vms.run(plan.vm, async () => {
-        if (this.#plans.get(plan.key) !== plan) return; // the VM or the job has gone meanwhile
-        await this.#unlessDeferred("backup", plan, () =>
-          recordingRun(plan, async (record) => {
-            const before = plan.latest?.name;
-            record("running");
-            plan.stage = "running";
-            await this.#backUp(plan, track).finally(() => plan.stage = undefined);
-            await this.#refreshStatus(plan); // the upload does not depend on pruning
-            await this.#prune(plan, track);
-            record(plan.latest?.name === before ? "unchanged" : "completed");
-            return await this.#refreshStatus(plan) ?? 0;
-          }));
-      }));
+  async #runJob(job: string, plans: readonly PlanState[], track: Track): Promise<void> {
+    const lane = `job ${job}`;
+    if (this.#lanes.isLocked(lane)) return;
+    const due = await this.#lanes.run(lane, () => this.#findDue(plans));
+    const folds = plans.filter((plan) => !plan.isUnderWay && this.#isFoldDue(plan));
+    const backups = due.map(async (plan) => {
+      await this.#attempt(plan, track).finally(() => plan.isUnderWay = false);
+      if (this.#isFoldDue(plan)) await this.#foldWhenFree(plan, track);
+    });
+    await Promise.all([...backups, ...folds.map((plan) => this.#foldWhenFree(plan, track))]);
   }
 
-  async #takeSlot(job: string, count: number): Promise<HeldSlot | undefined> {
-    const first = Math.floor(Math.random() * count);
-    for (let tried = 0; tried < Math.min(count, SLOT_TRIES); tried++) {
-      const slot = await this.#o.slots.take(`backup job ${job} ${(first + tried) % count}`);
-      if (slot) return slot;
+  /** Marks them as under way, and returns the longest overdue first. */
+  async #findDue(plans: readonly PlanState[]): Promise<readonly PlanState[]> {
+    const due: PlanState[] = [];
+    for (const plan of plans) {
+      if (plan.isUnderWay || !this.#isWanted(plan)) continue;
+      if (this.#deferrals.isDeferred(plan.causes.backup, plan.rule)) continue;
+      const rule = JSON.stringify(plan.rule);
+      // A host may wait hours for a slot, and must not read all of its backups at each pass.
+      if (plan.stage !== undefined && plan.dueBy === rule) {
+        due.push(plan);
+        continue;
+      }
+      plan.stage = undefined;
+      plan.dueBy = rule;
+      await this.#unlessDeferred("backup", plan, () =>
+        recordingRun(plan, async (record, requested) => {
+          const next = await this.#refreshStatus(plan);
+          if (next === undefined) due.push(plan);
+          // It ran before a restart, or on the VM's previous host.
+          else if (!plan.run) record((plan.latest?.taken ?? -1) >= requested ? "completed" : "skipped");
+          return next;
+        }));
     }
+    for (const plan of due) plan.isUnderWay = true;
+    return due.sort((a, b) => (a.due ?? 0) - (b.due ?? 0));
+  }
+
+  /** Waits for a worker and for the VM, and then makes the backup. */
+  async #attempt(plan: PlanState, track: Track): Promise<void> {
+    const { vm, causes } = plan;
+    await this.#unlessDeferred("backup", plan, () =>
+      runWhenFree({
+        vm,
+        queued: { queue: this.#o.queue, kind: "backup" },
+        atWork: this.#atWork,
+        takeWorker: () => this.#takeWorker(plan),
+        isWanted: () => this.#isWanted(plan),
+        onWait(wait) {
+          plan.stage = typeof wait === "string" ? "queue" : "vm";
+          plan.obstacle = typeof wait === "string" ? undefined : wait.activity;
+        },
+      }, (worker) => {
+        worker.share?.markServed();
+        plan.stage = "running";
+        return this.#run(plan, track).finally(() => plan.stage = undefined);
+      }));
+    if (plan.stage === undefined) plan.obstacle = this.#deferrals.collisionOf(causes.backup);
+  }
+
+  /** Undefined if other hosts have all of the job's slots. */
+  async #takeWorker(plan: PlanState): Promise<AsyncDisposable & { share?: SlotShare } | undefined> {
+    const { name = "", maxhosts = 0, parallel = 1 } = jobOf(plan) ?? {};
+    const held = new AsyncDisposableStack();
+    const share = maxhosts > 0 ? held.use(await this.#slots.share(name, maxhosts, plan.vm)) : undefined;
+    if (maxhosts > 0 && share === undefined) {
+      plan.stage = "slot";
+      return undefined;
+    }
+    held.use(await this.#workers.take(`backup ${name}`, parallel, plan.due ?? 0));
+    return Object.assign(held, share && { share });
+  }
+
+  /** Makes a backup, and applies retention. Returns when to check again. */
+  #run(plan: PlanState, track: Track): Promise<number> {
+    const before = plan.latest?.name;
+    return recordingRun(plan, async (record) => {
+      record("running");
+      await makingRoom(() => this.#backUp(plan, track), async () => {
+        const hasDropped = await this.#prune(plan, track);
+        if (hasDropped && !this.#o.backups.folds.obstacle) await this.#fold(plan, track);
+        return hasDropped;
+      });
+      plan.stage = undefined;
+      await this.#refreshStatus(plan); // the upload does not depend on pruning
+      await this.#prune(plan, track).catch((error) => {
+        // The backup is made, and the next run applies retention.
+        if (setbackOf(error) === "failed") throw error;
+      });
+      record(plan.latest?.name === before ? "unchanged" : "completed");
+      return await this.#refreshStatus(plan) ?? 0;
+    });
   }
 
   /** One backup per VM, so that no backlog delays the latest backup of another VM. */
-  async #uploadAll(plans: readonly PlanState[], track: Track): Promise<void> {
-    for (const plan of plans) {
-      const { vm, key } = plan, target = jobOf(plan)?.target;
-      if (!target || !plan.pending || plan.folding === "running" || this.#plans.get(key) !== plan) continue;
-      await this.#unlessDeferred("upload", plan, async () => {
-        const offsite = await this.#o.offsite();
-        if (await offsite.targets.isInMaintenance(target)) return undefined;
-        await this.#refreshStatus(plan);
-        const name = plan.pending;
-        if (name) await track("BackupUpload", vm, (control) => offsite.upload({ target, vm, name }, control));
-        await this.#refreshStatus(plan);
-        return 0;
-      });
-      // On a slow line, this is the only time at which no upload reads the chain.
-      if (plan.foldAt && !this.#vms.isLocked(vm)) {
-        plan.foldAt = 0;
-        await this.#fold(plan, track);
+  async #uploadAll(target: string, plans: readonly PlanState[], track: Track): Promise<void> {
+    const lane = `target ${target}`;
+    if (target === "" || this.#lanes.isLocked(lane)) return;
+    const folds: Promise<void>[] = [];
+    await this.#lanes.run(lane, async () => {
+      for (const plan of plans) {
+        if (!plan.pending || plan.folding === "running" || !this.#isWanted(plan)) continue;
+        if (jobOf(plan)?.target !== target) continue;
+        await this.#unlessDeferred("upload", plan, () => this.#upload(target, plan, track));
+        // On a slow line, this is the only time at which no upload reads the chain.
+        if (plan.foldAt && !this.#atWork.has(plan.vm)) {
+          plan.foldAt = 0;
+          if (this.#isFoldDue(plan)) folds.push(awaitedLater(this.#foldWhenFree(plan, track, true)));
+        }
       }
+    });
+    await Promise.all(folds);
+  }
+
+  async #upload(target: string, plan: PlanState, track: Track): Promise<number | undefined> {
+    const { vm } = plan;
+    const offsite = await this.#o.offsite();
+    if (await offsite.targets.isInMaintenance(target)) return undefined;
+    await this.#refreshStatus(plan);
+    const name = plan.pending;
+    if (name) {
+      await track("BackupUpload", vm, (control) => offsite.uploadIfFree({ target, vm, name }, control));
     }
+    await this.#refreshStatus(plan);
+    return 0;
   }
 
   /** Updates a plan's status from its pool. Returns when to look again, or undefined if a backup is due. */
   async #refreshStatus(plan: PlanState): Promise<number | undefined> {
-    const { clock, offsite } = this.#o, { rule } = plan, target = jobOf(plan)?.target;
+    const { clock, offsite, recheckMs = RETRY_MS } = this.#o, { rule } = plan, target = jobOf(plan)?.target;
     plan.due ??= clock(); // so that the alert also fires if the pool cannot be read
     const { all, own, sound } = await this.#backupsOf(plan), now = clock();
     // A backup from the future, by a wrong clock, must not suspend the schedule.
@@ -297,7 +313,7 @@ export class BackupSchedule {
     plan.pending = sound.findLast((backup) => !isUploaded(backup))?.name;
     plan.uploaded = target ? sound[latest]?.manifest.taken ?? plan.uploaded ?? 0 : undefined;
     plan.behind = target ? Number(latest < sound.length - 1) : undefined;
-    return plan.due > now ? Math.min(plan.due, now + RETRY_MS) : undefined;
+    return plan.due > now ? Math.min(plan.due, now + recheckMs) : undefined;
   }
 
   /** The VM's backups in the plan's pool, the plan's own among them, and those of these without damage. */
@@ -335,20 +351,21 @@ export class BackupSchedule {
     plan.ran = now;
   }
 
-  async #prune(plan: PlanState, track: Track): Promise<void> {
+  /** Returns whether retention has dropped any backup. */
+  async #prune(plan: PlanState, track: Track): Promise<boolean> {
     const { backups, offsite } = this.#o, { vm } = plan, job = jobOf(plan);
     const rule = { keep: keepOf(plan), job: job?.name, timezone: job?.timezone };
-    let { all, own } = await this.#backupsOf(plan);
+    let { all, own, sound } = await this.#backupsOf(plan);
     const latest = own.at(-1);
     const canFold = backups.folds.obstacle === undefined;
     const dropped = canFold ? unretainedBackups : expiredBackups;
-    if (latest === undefined || dropped(all, rule).length === 0) return;
+    if (latest === undefined || !sound.includes(latest) || dropped(all, rule).length === 0) return false;
     const trustedMs = expiredBackups(all, rule).length === 0 ? BASES_TRUSTED_MS : 0;
     // Nothing is pruned until the latest backup has been read back intact.
     await track("BackupVerify", vm, async (control) => {
       all = await backups.scrub(vm, [latest], control, "review", trustedMs);
     });
-    if (!all.some(({ name, flaw }) => name === latest.name && flaw === "")) return;
+    if (!all.some(({ name, flaw }) => name === latest.name && flaw === "")) return false;
     // On a line that is slower than retention, no upload would ever finish.
     const busy = job?.target ? (await offsite()).transferring(vm) : [];
     const names = dropped(all, rule, busy).map(({ name }) => name);
@@ -356,29 +373,60 @@ export class BackupSchedule {
       await onStorage(msg`Cannot prune its backups`, () => backups.folds.expire(vm, plan.rule.pool, names));
       plan.folding = undefined;
       plan.foldAt = 0;
+      plan.foldDue ??= this.#o.clock();
     } else for (const name of names) await backups.delete(vm, name);
+    return names.length > 0;
   }
 
+  #isFoldDue(plan: PlanState): boolean {
+    // `good` tells that the pool has answered, and has backups.
+    if (plan.folding || plan.isFoldUnderWay || !plan.good) return false;
+    const waitMs = (plan.foldAt ?? 0) - this.#o.clock();
+    return !(waitMs > 0 && waitMs <= FOLD_RETRY_MS) &&
+      !this.#deferrals.isDeferred(plan.causes.fold, plan.rule);
+  }
+
+  /**
+   * A job folds one VM's backups at a time, beside its backups, so that none waits for another VM's fold.
+   * @param holdsUploads whether the VM's next upload waits until then
+   */
+  async #foldWhenFree(plan: PlanState, track: Track, holdsUploads: boolean = false): Promise<void> {
+    const pool = `fold ${jobOf(plan)?.name ?? ""}`;
+    plan.isFoldUnderWay = true;
+    if (holdsUploads) plan.folding = "running";
+    try {
+      await runWhenFree({
+        vm: plan.vm,
+        atWork: this.#atWork,
+        takeWorker: () => this.#workers.take(pool, 1, plan.foldDue ?? Infinity),
+        isWanted: () => this.#isWanted(plan),
+      }, () => this.#fold(plan, track));
+    } finally {
+      plan.isFoldUnderWay = false;
+      if (plan.folding === "running") plan.folding = undefined;
+    }
+  }
+
+  /** Its caller has the VM in `#atWork`. */
   async #fold(plan: PlanState, track: Track): Promise<void> {
     const { backups: { folds }, clock } = this.#o;
-    const { vm, key, rule: { pool } } = plan;
-    const waitMs = (plan.foldAt ?? 0) - clock();
-    if (plan.folding || waitMs > 0 && waitMs <= FOLD_RETRY_MS) return;
-    // `good` tells that the pool has answered, and has backups.
-    if (!plan.good || this.#plans.get(key) !== plan) return;
-    await this.#unlessDeferred("fold", plan, () =>
-      this.#vms.run(vm, async () => {
-        let isDone = false;
-        plan.folding = "running";
-        try {
-          isDone = !folds.obstacle && await onStorage(msg`Cannot fold its backups`, () =>
-            folds.foldDue(vm, pool, track, jobOf(plan)?.bandwidth));
-        } finally {
-          plan.folding = isDone ? "done" : undefined;
-        }
-        plan.foldAt = isDone ? 0 : clock() + FOLD_RETRY_MS;
-        return 0;
-      }));
+    const { vm, rule: { pool } } = plan;
+    await this.#unlessDeferred("fold", plan, async () => {
+      let isDone = false;
+      plan.folding = "running";
+      try {
+        isDone = !folds.obstacle &&
+          await onStorage(
+            msg`Cannot fold its backups`,
+            () => folds.foldDue(vm, pool, track, jobOf(plan)?.bandwidth),
+          );
+      } finally {
+        plan.folding = isDone ? "done" : undefined;
+        plan.foldDue = isDone || folds.obstacle ? undefined : plan.foldDue ?? clock();
+      }
+      plan.foldAt = isDone ? 0 : clock() + FOLD_RETRY_MS;
+      return 0;
+    });
   }
 
   #reportSuspects({ key }: PlanState, all: readonly Backup[], own: readonly StoredBackup[]): void {
@@ -389,12 +437,22 @@ export class BackupSchedule {
   }
 }
 
-/** Keeps what a step finds for the request that was the latest when it began, or its failure. */
+function newPlanState(plan: BackupPlan, addedAt: number): PlanState {
+  const key = keyOf(plan);
+  const causes = { backup: `backup ${key}`, upload: `upload ${key}`, fold: `fold ${key}` };
+  return { ...plan, key, causes, addedAt, ran: 0 };
+}
+
+/**
+ * Keeps what a step finds for the request that was the latest when it began, or its failure. After a
+ * collision, the request is still waiting.
+ */
 async function recordingRun<T>(
   plan: PlanState,
   step: (record: (state: RunOutcome["state"]) => void, requested: number) => Promise<T>,
 ): Promise<T> {
   const requested = jobOf(plan)?.requested ?? 0;
+  const earlier = plan.run;
   const record = (state: RunOutcome["state"], reason: MessageLike = ""): void => {
     const backup = state === "completed" || state === "unchanged" ? plan.latest?.name ?? "" : "";
     plan.run = { requested, outcome: { state, backup, ...withFields("reason", reason) } };
@@ -402,7 +460,8 @@ async function recordingRun<T>(
   try {
     return await step(record, requested);
   } catch (error) {
-    record("failed", errorDetail(error));
+    if (setbackOf(error) === "busy") plan.run = earlier;
+    else record("failed", errorDetail(error));
     throw error;
   }
 }

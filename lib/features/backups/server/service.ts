@@ -17,6 +17,7 @@ import type { BackupsOptions } from "./backups.ts";
 import type { DrillsOptions } from "./drills.ts";
 import type { BackupObjects } from "./objects.ts";
 import type { BackupPlan, CheckRule, PlanStatus, Track } from "./plans.ts";
+import type { CheckSchedule } from "./check_schedule.ts";
 import { BackupSchedule } from "./schedule.ts";
 import { findSkippedDisks, type SkippedDisks, type SkippedDisksOptions } from "./skipped_disks.ts";
 import type { BackupServices } from "./targets.ts";
@@ -41,6 +42,7 @@ export class BackupService implements LazyBackups {
   #hadLosses = false;
   readonly #partial: PartialBackups;
   #planner: BackupSchedule | undefined;
+  #checker: CheckSchedule | undefined;
   /** Undefined until a part has been loaded. */
   #store: BackupsOptions["store"] | undefined;
 
@@ -75,9 +77,16 @@ export class BackupService implements LazyBackups {
   readonly #gaps = once(async () => new (await import("./gaps.ts")).BackupGaps(await this.parts()));
   readonly #schedule = once(async () => {
     const { BackupSchedule } = await import("./schedule.ts");
-    const { store, backupServices: { slots }, clock, log, health } = await this.parts();
+    const { store, queue, backupServices: { slots }, work: { closing }, clock, log, health } = await this
+      .parts();
     const backups = await this.backups();
-    return new BackupSchedule({ backups, store, slots, offsite: this.offsite, clock, log, health });
+    const { offsite } = this;
+    return new BackupSchedule({ backups, store, queue, slots, offsite, closing, clock, log, health });
+  });
+  readonly #checks = once(async () => {
+    const { CheckSchedule } = await import("./check_schedule.ts");
+    const { store, work: { closing }, clock, log, health } = await this.parts();
+    return new CheckSchedule({ backups: await this.backups(), store, closing, clock, log, health });
   });
 
   /** Has the core end the restore drills and backups that a crash has interrupted. */
@@ -118,9 +127,9 @@ export class BackupService implements LazyBackups {
    */
   async reportBackupGaps(isUnsure = false): Promise<void> {
     this.#hadLosses ||= this.#o.associations.lacking("backup-job").size > 0;
-    if (this.#planner === undefined && !this.#hadLosses) return;
+    if (this.#planner === undefined && this.#checker === undefined && !this.#hadLosses) return;
     const gaps = await this.#gaps();
-    gaps.reportLate(this.backupPlans);
+    gaps.reportLate(this.backupPlans, [...this.#planner?.lateFolds() ?? [], ...this.#checker?.late() ?? []]);
     await gaps.reportUncovered(this.#o.backupServices.backupJobs.cached.values(), isUnsure);
   }
 
@@ -158,8 +167,12 @@ export class BackupService implements LazyBackups {
         return everyMs === undefined ? undefined : { everyMs };
       }, pulled?.(field))
     );
-    if (verified) await (await this.#schedule()).verify(verified, track);
-    if (tested) await (await this.#schedule()).test(tested, track, this.drills);
+    if (verified === undefined && tested === undefined) return;
+    const checker = this.#checker ??= await this.#checks();
+    await Promise.all([
+      verified && checker.verify(verified, track),
+      tested && checker.test(tested, track, this.drills),
+    ]);
   }
 
   /** Looks for missing files in the older backups of the VMs that have just been backed up or verified. */

@@ -15,11 +15,20 @@ import type { BackupObjects } from "./objects.ts";
 import type { HeldSlot, SlotState, WorkSlots } from "../../../registry/work_slots.ts";
 import type { ClusterSecrets } from "../../../secrets/cluster_secrets.ts";
 import type { SecretService } from "../../../secrets/secret_service.ts";
+import { logSetback } from "../../../scheduler/jobs/retries.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { parseIfJson } from "../../../std/json.ts";
+import { KeyedMutex } from "../../../std/mutex.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
-import { RESTIC, Restic, ResticError, type ResticOptions, unreadable } from "./restic/restic.ts";
+import {
+  busyIfLocked,
+  RESTIC,
+  Restic,
+  ResticError,
+  type ResticOptions,
+  unreadable,
+} from "./restic/restic.ts";
 import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import { type ClusterIdentity, Ownership } from "./restic/ownership.ts";
 import {
@@ -107,6 +116,8 @@ export class Targets {
   readonly #o: TargetsOptions;
   readonly #ownership: Ownership;
   readonly #reported = new Set<string>();
+  /** By target. */
+  readonly #polls = new KeyedMutex();
   /** When to look next whether a repository's snapshots of older versions are recorded. */
   readonly #claimAt = new Map<string, number>();
 
@@ -352,9 +363,12 @@ export class Targets {
     });
   }
 
-  /** Does the daily maintenance of the targets that no other host has taken, and reports their problems. */
+  /**
+   * Does the daily maintenance of the targets that no other host has taken, and reports their problems. Calls
+   * may overlap, and no target waits for another.
+   */
   async maintain(track: Track): Promise<void> {
-    const { backupTargets: { cached }, slots, clock, health, log } = this.#o;
+    const { backupTargets: { cached }, health } = this.#o;
     for (const name of this.#reported) {
       if (cached.has(name)) continue;
       this.#reported.delete(name);
@@ -367,44 +381,50 @@ export class Targets {
       return void health?.report("restic", { code: "restic_missing", reason });
     }
     health?.clear("restic");
+    await Promise.all(Array.from(cached.values(), (target) => this.#attend(target, track)));
+  }
+
+  /** The locks come first, because a check can take hours. They are extended during it, too. */
+  async #attend(target: StoredTarget, track: Track): Promise<void> {
+    const { slots, clock, log } = this.#o;
+    const { name } = target;
     const isDue = ({ note, idleMs }: SlotState): boolean =>
       Math.abs(clock() - NoteSchema.parse(note).maintained) >= DAY_MS && idleMs >= RETRY_MS;
-    // The locks come first, because a check can take hours.
-    for (const [name, target] of cached) {
+    if (this.#polls.isLocked(name)) return;
+    await using slot = await this.#polls.run(name, async () => {
       this.#reported.add(name);
       await this.locks.passIfDue(target).catch((error) =>
-        logFailure(log, "warn", "cannot extend the locks of a backup target", error, { target: name })
+        logSetback(log, "cannot extend the locks of a backup target", error, { target: name })
       );
       await this.locks.report(target);
-    }
-    for (const [name, target] of cached) {
       const state = await slots.read(slotOf(target));
-      const note = NoteSchema.parse(state.note);
-      const { error, others } = note;
-      const reason = msg`the maintenance of backup target "${name}" has failed: ${messageAt(note, "error")}`;
-      if (error) {
-        health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
-      } else health?.clear(`backup target ${name}`);
-      if (others) {
-        health?.report(`others in ${name}`, {
-          code: "backup_target_shared",
-          subject: `object:backup-targets/${name}`,
-          reason: msg`retention leaves backups alone that are not this cluster's: ${others}`,
-        });
-      } else health?.clear(`others in ${name}`);
+      this.#report(name, NoteSchema.parse(state.note));
       await this.#claimOnce(target);
-      await using slot = isDue(state) ? await slots.take(slotOf(target), isDue) : undefined;
-      if (!slot) continue;
-      await track(
-        "BackupTargetCheck",
-        crypto.randomUUID(),
-        ({ signal }) => this.#maintain(name, slot, { all: false, prune: true }, signal),
-        [{ kind: "backup target", name }],
-      )
-        .catch((error) =>
-          logFailure(log, "warn", "cannot maintain a backup target", error, { target: name })
-        );
-    }
+      return isDue(state) ? await slots.take(slotOf(target), isDue) : undefined;
+    });
+    if (!slot) return;
+    await track(
+      "BackupTargetCheck",
+      crypto.randomUUID(),
+      ({ signal }) => this.#maintain(name, slot, { all: false, prune: true }, signal).catch(busyIfLocked),
+      [{ kind: "backup target", name }],
+    ).catch((error) => logSetback(log, "cannot maintain a backup target", error, { target: name }));
+  }
+
+  #report(name: string, note: z.infer<typeof NoteSchema>): void {
+    const { health } = this.#o;
+    const { error, others } = note;
+    const reason = msg`the maintenance of backup target "${name}" has failed: ${messageAt(note, "error")}`;
+    if (error) {
+      health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
+    } else health?.clear(`backup target ${name}`);
+    if (others) {
+      health?.report(`others in ${name}`, {
+        code: "backup_target_shared",
+        subject: `object:backup-targets/${name}`,
+        reason: msg`retention leaves backups alone that are not this cluster's: ${others}`,
+      });
+    } else health?.clear(`others in ${name}`);
   }
 
   /** Records what older versions have uploaded, before jobs prune the backups that vouch for it. */

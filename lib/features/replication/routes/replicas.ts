@@ -216,7 +216,7 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
 async function progressOf(replicator: Replicator): Promise<readonly api.Progress[]> {
   await replicator.loadReplicas();
   return replicator.statuses().map((
-    { record: _record, sentTotal: _total, isOverdue: _overdue, ...progress },
+    { record: _record, sentTotal: _total, isOverdue: _overdue, isWaiting: _waiting, ...progress },
   ) => progress);
 }
 

@@ -22,13 +22,16 @@ export interface Status extends Progress {
   readonly sentTotal: number;
   /** Whether its scheduled verification has not happened. */
   readonly isOverdue?: boolean;
+  /** Whether `activity` says what its cycle waits for. */
+  readonly isWaiting?: boolean;
 }
 
 const NOTHING = { activity: "", error: "", obstacle: "", sent: 0, sentTotal: 0, size: 0, points: [] };
 
 export function sourceStatus(record: Replication, state: Sending, now: number): Status {
   const { last, since, activity, error, sentTotal } = state;
-  const { taken = 0, sent = 0, obstacle = "" } = last ?? {};
+  const stored = record.synced?.generation === record.generation ? record.synced.taken : 0;
+  const { taken = stored, sent = 0, obstacle = "" } = last ?? {};
   const { verified, difference } = state.verification;
   // A first copy may take days. It is only late while it fails.
   const isFirstCopy = !record.isArmed && (state.isComparing || state.isQueued) && String(error) === "";
@@ -40,6 +43,7 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
     synced: taken,
     late,
     activity,
+    ...state.isWaiting && { isWaiting: true },
     ...withFields("error", error),
     obstacle,
     sent,
@@ -121,7 +125,8 @@ export function faultsOf(
     } else if (late) {
       const minutes = Math.floor((clock() - synced) / 60_000);
       const age = synced > 0 ? `is ${minutes} minutes old` : "is not being updated";
-      const why = error && msg`: ${messageAt(status, "error")}`;
+      const wait = status.isWaiting ? msg`; it is ${safe(status.activity)}` : "";
+      const why = error ? msg`: ${messageAt(status, "error")}` : wait;
       report("replica_late", msg`the replica of "${name}" ${safe(age)}${why}`);
     }
     if (role === "source" && difference) report("replica_differs", `the replica of "${name}" ${difference}`);

@@ -2,20 +2,19 @@
 import { logFailure } from "../../../diagnostics/defect.ts";
 import type { Fault, Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
-import { errorDetail, VirtxError } from "../../../model/error.ts";
+import { errorDetail } from "../../../model/error.ts";
 import { nextRun } from "../../../model/storage/calendar.ts";
 import { msg, safe } from "../../../model/message.ts";
-import { Deferrals, RETRY_MS } from "../../../scheduler/jobs/deferrals.ts";
+import { Deferrals } from "../../../scheduler/jobs/deferrals.ts";
+import { makingRoom, RETRY_MS } from "../../../scheduler/jobs/retries.ts";
 import { dueTime, isLate, timeText } from "../../../scheduler/jobs/timing.ts";
+import { runWhenFree, type ScheduleQueue, type VmsAtWork, Workers } from "../../../scheduler/jobs/workers.ts";
 import type { Clock } from "../../../std/clock.ts";
-import { KeyedMutex } from "../../../std/mutex.ts";
-import { Semaphore } from "../../../std/semaphore.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { StoredJob } from "../schema/job.ts";
 import { expired, isAtLimit, snapshotsOf } from "./retention.ts";
-import type { VmQueue } from "../../../vm/queue/queue.ts";
 
 /** VMs at a time on one host. Merges load the storage. */
 const PARALLEL = 2;
@@ -23,18 +22,20 @@ const PARALLEL = 2;
 const SLOW_MS = 20_000;
 /** Leaves room for the time in a snapshot's name. */
 const NAME_PREFIX_MAX = 47;
+const SNAPSHOT = { kind: "snapshot", origin: "schedule" } as const;
 
 export interface SnapshotScheduleOptions {
   readonly snapshots: Pick<SnapshotUseCases, "take" | "delete">;
   /** The present definition of a VM of this host. */
   readonly definitionOf: (vm: string) => Promise<string>;
-  readonly queue: Pick<VmQueue, "blockerOf">;
+  readonly queue: ScheduleQueue;
+  readonly closing?: AbortSignal;
   /** Carries work out as an operation that people can see. */
   readonly track: (
     op: "SnapshotCreate" | "SnapshotDelete",
     vm: string,
     work: (control: OperationControl) => Promise<void>,
-  ) => Promise<void>;
+  ) => Promise<unknown>;
   /** Default: {@link SLOW_MS}. */
   readonly slowMs?: number;
   readonly clock: Clock;
@@ -71,8 +72,8 @@ interface PlanState {
 export class SnapshotSchedule {
   readonly #o: SnapshotScheduleOptions;
   readonly #deferrals: Deferrals;
-  readonly #slots = new Semaphore(PARALLEL);
-  readonly #vms = new KeyedMutex();
+  readonly #workers = new Workers();
+  readonly #atWork: VmsAtWork = new Map();
   #plans = new Map<string, PlanState>();
   #lastPass = 0;
 
@@ -83,14 +84,17 @@ export class SnapshotSchedule {
 
   /** Runs what is due. Calls may overlap. @param plans all of this host */
   async runDue(plans: readonly SnapshotPlan[]): Promise<void> {
+    const earlier = this.#plans;
     this.#plans = new Map(plans.map(({ vm, job }) => {
       const key = `snapshot ${vm} ${job.id}`;
       const known = this.#plans.get(key) ?? { key, vm, job, addedAt: this.#lastPass, ran: 0 };
       return [key, Object.assign(known, { job })];
     }));
     this.#lastPass = this.#o.clock();
-    this.#deferrals.forget((key) => !this.#plans.has(key));
-    const idle = [...this.#plans.values()].filter(({ stage }) => stage === undefined);
+    for (const key of earlier.keys()) if (!this.#plans.has(key)) this.#deferrals.forget(key);
+    const idle = [...this.#plans.values()].filter(({ key, job, stage }) =>
+      stage === undefined && !this.#deferrals.isDeferred(key, job)
+    );
     await Promise.all(idle.map(async (plan) => {
       plan.stage = "queued";
       await this.#deferrals
@@ -105,7 +109,9 @@ export class SnapshotSchedule {
     const faults = new Map<string, Fault>();
     for (const { key, vm, job, due, stage } of this.#plans.values()) {
       if (due === undefined || !isLate(now - due, () => now >= nextRun(job, due))) continue;
-      const why = stage === "running" ? "it is still running" : this.#blockerOf(vm)?.activity;
+      const why = stage === "running"
+        ? "it is still running"
+        : this.#o.queue.blockerOf(vm, SNAPSHOT)?.activity ?? this.#deferrals.collisionOf(key);
       const reason = msg`the snapshot of job "${job.name}" was due at ${safe(timeText(due))}${
         why ? msg`; ${why}` : ""
       }`;
@@ -119,40 +125,42 @@ export class SnapshotSchedule {
     return faults;
   }
 
-  /** Returns when to look again, or undefined if the VM is busy and the run still due. */
+  /** Returns when to check again, or undefined if the VM is busy and the run or its retention still due. */
   async #attempt(plan: PlanState): Promise<number | undefined> {
-    const { clock, definitionOf, slowMs = SLOW_MS } = this.#o;
+    const { clock, queue, closing } = this.#o;
     const due = await this.#refreshDue(plan);
     if (due > clock() && !plan.mustPrune) return Math.min(due, clock() + RETRY_MS);
-    return await this.#vms.run(plan.vm, async () => {
-      let slowSnapshot: Promise<void> | undefined;
-      try {
-        const hasRun = await this.#slots.run(async () => {
-          // The VM or the job may have gone while it waited.
-          if (this.#plans.get(plan.key) !== plan || this.#blockerOf(plan.vm)) return false;
-          plan.stage = "running";
-          if (due <= clock()) {
-            if (isAtLimit(await definitionOf(plan.vm))) await this.#prune(plan, clock());
-            const snapshot = this.#take(plan);
-            if (await settlesWithin(slowMs, snapshot)) await snapshot;
-            else slowSnapshot = snapshot;
-          }
-          if (!slowSnapshot) await this.#prune(plan);
-          return true;
-        });
-        if (!hasRun) return undefined;
-        await slowSnapshot?.then(() => this.#slots.run(() => this.#prune(plan)));
-      } catch (error) {
-        if (error instanceof VirtxError && error.code === "vm_busy") return undefined;
-        throw error;
-      }
-      plan.mustPrune = false;
-      return Math.min(await this.#refreshDue(plan), clock() + RETRY_MS);
-    });
+    return await runWhenFree({
+      vm: plan.vm,
+      // The place lasts for the deletions, or the chain would grow while backups follow each other.
+      queued: { queue, kind: SNAPSHOT.kind, keep: true },
+      atWork: this.#atWork,
+      takeWorker: () => this.#takeWorker(due),
+      isWanted: () => this.#plans.get(plan.key) === plan && !closing?.aborted,
+    }, (worker) => this.#run(plan, due, worker));
   }
 
-  #blockerOf(vm: string): ReturnType<VmQueue["blockerOf"]> {
-    return this.#o.queue.blockerOf(vm, { kind: "snapshot", origin: "schedule" });
+  #takeWorker(due: number): Promise<Disposable> {
+    return this.#workers.take("snapshots", PARALLEL, due);
+  }
+
+  async #run(plan: PlanState, due: number, worker: Disposable): Promise<number | undefined> {
+    const { clock, definitionOf, slowMs = SLOW_MS } = this.#o;
+    using held = new DisposableStack();
+    plan.stage = "running";
+    if (due <= clock()) {
+      if (isAtLimit(await definitionOf(plan.vm)) && !(await this.#prune(plan, clock())).isDone) {
+        return undefined;
+      }
+      const snapshot = makingRoom(() => this.#take(plan), async () => (await this.#prune(plan)).count > 0);
+      const isSlow = !await settlesWithin(slowMs, snapshot);
+      if (isSlow) worker[Symbol.dispose]();
+      await snapshot;
+      if (isSlow) held.use(await this.#takeWorker(due));
+    }
+    if (!(await this.#prune(plan)).isDone) return undefined;
+    plan.mustPrune = false;
+    return Math.min(await this.#refreshDue(plan), clock() + RETRY_MS);
   }
 
   async #refreshDue(plan: PlanState): Promise<number> {
@@ -182,12 +190,21 @@ export class SnapshotSchedule {
     await this.#refreshDue(plan);
   }
 
-  /** @param upcoming see {@link expired} */
-  async #prune({ vm, job }: PlanState, upcoming?: number): Promise<void> {
-    const { snapshots, definitionOf, track } = this.#o;
+  /** It stops when other work has the VM, rather than wait with its worker. @param upcoming see {@link expired} */
+  async #prune(
+    { vm, job }: PlanState,
+    upcoming?: number,
+  ): Promise<{ readonly count: number; readonly isDone: boolean }> {
+    const { snapshots, definitionOf, queue, track } = this.#o;
+    let count = 0;
     for (const { name, id } of expired(job, await definitionOf(vm), upcoming)) {
+      if (queue.blockerOf(vm, { kind: "merge", origin: "schedule", snapshot: id })) {
+        return { count, isDone: false };
+      }
       await track("SnapshotDelete", vm, (control) => snapshots.delete(vm, name, control, id));
+      count++;
     }
+    return { count, isDone: true };
   }
 
   #failure({ vm, job }: PlanState, error: unknown): Fault {

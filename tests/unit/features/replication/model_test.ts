@@ -141,7 +141,7 @@ Deno.test("a late replica is a problem on both sides, but a first copy that goes
     since: 0,
     generation: 1,
     dueAt: 0,
-    retryMs: 0,
+    setbacks: 0,
     error: "",
     activity: "",
     sentTotal: 0,

@@ -6,7 +6,11 @@ import { JOB_DEFAULTS } from "../../../../lib/features/snapshot_jobs/model/job.t
 import type { StoredJob } from "../../../../lib/features/snapshot_jobs/schema/job.ts";
 import { JobRunner } from "../../../../lib/features/snapshot_jobs/server/runner.ts";
 import { SnapshotSchedule } from "../../../../lib/features/snapshot_jobs/server/schedule.ts";
+import { VirtxError } from "../../../../lib/model/error.ts";
 import { SAFE_CHAIN_MAX } from "../../../../lib/model/storage/chain_limit.ts";
+import { delay } from "../../../../lib/std/delay.ts";
+import { systemTimers } from "../../../../lib/std/timers.ts";
+import { VmQueue } from "../../../../lib/vm/queue/queue.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
 import { replaced } from "../../../support/cli_in_process.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
@@ -19,13 +23,14 @@ Deno.test("snapshot jobs", async (t) => {
   await using host = await VmHost.start(undefined, undefined, silentLogger, undefined, { clock });
   const { hypervisor, inventory, monitor } = host.host;
   const snapshots = await host.vms.disks.snapshots();
-  const conditions: { busy?: string | undefined; isOutdated?: boolean } = {};
+  const conditions: { isOutdated?: boolean } = {};
+  const { queue } = host.vms.primitives;
   let health = new Health();
   const restart = () =>
     new JobRunner({
       snapshots,
       definitionOf: (vm) => hypervisor.definition(vm),
-      queue: { blockerOf: () => conditions.busy ? { activity: conditions.busy } as never : undefined },
+      queue,
       track: (_op, _vm, work) => work(new OperationHandle()),
       runsJobs: () => !conditions.isOutdated,
       isUnsure: () => false,
@@ -104,14 +109,16 @@ Deno.test("snapshot jobs", async (t) => {
     await after(15, job);
     assert.deepEqual([await names(other), problems()], ["db@2015", ""]);
 
-    conditions.busy = "it is being backed up";
-    await after(45, job);
+    const backup = queue.hold(other, { kind: "backup", origin: "schedule" });
+    const waiting = after(45, job);
+    while (queue.list(other).waiting.length === 0) await delay(1);
     await after(30, job);
     assert.equal(problems(), "");
     await after(30, job);
     assert.match(problems(), /^snapshot_late: .* due at 2026-01-01 21:00 UTC; it is being backed up/);
-    conditions.busy = undefined;
-    await after(1, job);
+    now += 60_000;
+    backup[Symbol.dispose]();
+    await waiting;
     await after(1, job);
     assert.deepEqual([await names(other), problems()], ["db@2201", ""]);
   });
@@ -158,7 +165,7 @@ Deno.test("guests that freeze slowly do not hold up the snapshots of other VMs",
       delete: () => Promise.resolve(),
     },
     definitionOf: () => Promise.resolve("<domain/>"),
-    queue: { blockerOf: () => undefined },
+    queue: new VmQueue({ timers: systemTimers }),
     track: (_op, _vm, work) => work(new OperationHandle()),
     slowMs: 1,
     clock: () => Date.parse("2026-01-01T12:30Z"),
@@ -169,4 +176,35 @@ Deno.test("guests that freeze slowly do not hold up the snapshots of other VMs",
   const hourly = { ...job, schedule: "0 * * * *", keep: { last: 2 } };
   await schedule.runDue(["slow", "slower", "quick"].map((vm) => ({ vm, job: hourly })));
   assert.deepEqual(taken, ["quick", "slow", "slower"]);
+});
+
+Deno.test("a snapshot job prunes after a failure, and takes the snapshot that has then found room", async () => {
+  let now = Date.parse("2026-01-01T12:00Z");
+  const clock = () => now;
+  await using host = await VmHost.start(undefined, undefined, silentLogger, undefined, { clock });
+  const osdisk = diskAt("/vms/ds/web.raw", { size: 1 });
+  const vm = await host.vms.create({ vmdef: { ...SMALL_VMDEF, name: "web", nets: [], osdisk }, host: "" });
+  const snapshots = await host.vms.disks.snapshots();
+  const count = async () => (await snapshots.list(vm)).items.length;
+  const health = new Health();
+  const schedule = new SnapshotSchedule({
+    snapshots: {
+      async take(...args) {
+        if (await count() >= 3) throw new VirtxError("no_space", "the pool is full");
+        await snapshots.take(...args);
+      },
+      delete: (...args) => snapshots.delete(...args),
+    },
+    definitionOf: (vm) => host.host.hypervisor.definition(vm),
+    queue: host.vms.primitives.queue,
+    track: (_op, _vm, work) => work(new OperationHandle()),
+    ...{ clock, health, log: silentLogger },
+  });
+  const job = { ...JOB_DEFAULTS, name: "often", id: "1", selector: {}, only: [], since: now, requested: 0 };
+  const run = async (last: number) => {
+    now += 60_000;
+    await schedule.runDue([{ vm, job: { ...job, schedule: "* * * * *", keep: { last } } }]);
+    return [await count(), health.conditions.length];
+  };
+  assert.deepEqual(await Array.fromAsync([7, 7, 7, 7, 2], run), [[1, 0], [2, 0], [3, 0], [3, 1], [2, 0]]);
 });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { VirtxError } from "../../../../model/error.ts";
+import { errorDetail, VirtxError } from "../../../../model/error.ts";
 import { msg } from "../../../../model/message.ts";
 import type { Libc } from "../../../../posix/libc.ts";
 import { proxyVariable } from "../../../../posix/proxy_variables.ts";
@@ -46,6 +46,13 @@ export class ResticError extends VirtxError {
       message,
     );
   }
+}
+
+/** For scheduled work, to which the lock of another upload or check is a collision. It always throws. */
+export function busyIfLocked(error: unknown): never {
+  const cause = error instanceof VirtxError && !(error instanceof ResticError) ? error.cause : error;
+  if (!(cause instanceof ResticError && cause.why === "locked")) throw error;
+  throw new VirtxError("cancelled", errorDetail(error), { cause: error });
 }
 
 export interface ResticOptions {

@@ -55,6 +55,8 @@ export class Pull {
   checked: number | undefined;
   readonly #site: VaultSite;
   readonly #request: PullRequest;
+  /** Why a busy VM was passed over, such as one whose backup a drill is reading. The pull then stays due. */
+  #collision: VirtxError | undefined;
   readonly #failures: MessageLike[] = [];
   #pulled = 0;
   #pruned = 0;
@@ -97,6 +99,7 @@ export class Pull {
     }
     await link.sendReceipt(receiptOf(source, held.values()));
     if (this.#failures.length > 0) throw new VirtxError("conflict", this.#failureText());
+    if (this.#collision) throw this.#collision;
     return { pulled: this.#pulled, bytes: link.bytes, pruned: this.#pruned };
   }
 
@@ -121,8 +124,10 @@ export class Pull {
     try {
       await onStorage(msg`VM "${name.slice(0, 64) || vm}"`, work);
     } catch (error) {
-      if (!(error instanceof VirtxError) || signal.aborted || isAway(error)) throw error;
-      this.#failures.push(errorDetail(error));
+      if (!(error instanceof VirtxError) || signal.aborted) throw error;
+      if (error.code === "vm_busy") this.#collision ??= error;
+      else if (isAway(error)) throw error;
+      else this.#failures.push(errorDetail(error));
     } finally {
       await this.#read(vm);
     }

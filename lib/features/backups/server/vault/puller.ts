@@ -1,15 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { Fault, FaultCause } from "../../../../diagnostics/health.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { errorDetail, errorMessage, VirtxError } from "../../../../model/error.ts";
 import { messageAt, type MessageLike, msg, safe, withFields } from "../../../../model/message.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
-import { RETRY_MS } from "../../../../scheduler/jobs/deferrals.ts";
+import { logSetback, retryDelayMs, setbackOf } from "../../../../scheduler/jobs/retries.ts";
 import { timeText } from "../../../../scheduler/jobs/timing.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { byName } from "../../../../std/by_name.ts";
+import { allInOrder } from "../../../../std/concurrently.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { alsoAbortedBy, notify } from "../../../../std/notices.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
@@ -65,35 +65,47 @@ export class Puller {
   readonly #ownVms = new Map<string, ReadonlyMap<string, string>>();
   readonly #locks = new KeyedMutex();
   readonly #reported = new Set<string>();
+  /** The scheduled pulls in a row that have met other work, and when the last one did. */
+  readonly #collisions = new Map<string, { readonly at: number; readonly count: number }>();
   readonly #stops = new Map<string, AbortController>();
 
   constructor(site: VaultSite) {
     this.#site = site;
   }
 
-  /** Begins the pulls that are due, and does not wait for them. */
+  /** Begins the pulls that are due, and does not wait for them. No source waits for another. */
   async tick(track: Track): Promise<void> {
-    const { clock, log, work } = this.#site;
     const sources = this.#ownSources();
     for (const id of this.#reported) if (sources.every((source) => source.id !== id)) this.#forget(id);
-    for (const source of sources) {
-      const { attempted, error } = await this.#report(source);
-      const everyMs = Math.min(1_000 * source.every, error ? RETRY_MS : Infinity);
-      const isDue = everyMs > 0 && Math.abs(clock() - attempted) >= everyMs;
-      if (!isDue || work.isClosing || this.#locks.isLocked(source.id)) continue;
-      const objects = [{ kind: "vault", name: source.name }];
-      const pulling = track(
-        "VaultPull",
-        crypto.randomUUID(),
-        (control) => this.pull(source.name, {}, control),
-        objects,
-      );
-      inBackground(
-        pulling.catch((error) =>
-          logFailure(log, "warn", "a pull has failed", error, { source: source.name })
-        ),
-      );
+    await allInOrder(sources.map((source) => this.#pullIfDue(source, track)));
+  }
+
+  async #pullIfDue(source: Source, track: Track): Promise<void> {
+    const { backupServices: { slots }, clock, log, work } = this.#site;
+    const { id, name } = source;
+    const { attempted, error } = await this.#report(source);
+    const everyMs = 1_000 * source.every;
+    const collisions = this.#collisions.get(id);
+    const isDue = everyMs > 0 &&
+      Math.abs(clock() - attempted) >= (error ? retryDelayMs("failed", 1, everyMs) : everyMs) &&
+      (!collisions || Math.abs(clock() - collisions.at) >= retryDelayMs("busy", collisions.count, everyMs));
+    // Its previous host may still be pulling.
+    if (!isDue || (await slots.read(slotOf(id))).isTaken || work.isClosing || this.#locks.isLocked(id)) {
+      return;
     }
+    this.#collisions.delete(id);
+    const objects = [{ kind: "vault", name }];
+    const pulling = track(
+      "VaultPull",
+      crypto.randomUUID(),
+      (control) => this.pull(name, {}, control),
+      objects,
+    );
+    inBackground(pulling.catch((error) => {
+      const count = (collisions?.count ?? 0) + 1;
+      if (setbackOf(error) === "busy") this.#collisions.set(id, { at: clock(), count });
+      logSetback(log, "a pull has failed", error, { source: name });
+    }));
   }
 
   /** It waits for a pull that is under way, which may have passed a backup that the caller wants. */
@@ -265,8 +277,9 @@ export class Puller {
       if (isWhole) slot.note = { attempted: clock(), pulled: clock(), checked: pull.checked, error: "" };
       return result;
     } catch (error) {
-      // After a restart the pull goes on at once, and after a user's cancellation at its next time.
-      if (isWhole && !this.#site.work.isClosing) {
+      // After a restart or a collision the pull stays due. After a user's cancellation, its next time applies.
+      const staysDue = this.#site.work.isClosing || !control.signal.aborted && setbackOf(error) === "busy";
+      if (isWhole && !staysDue) {
         const failure = control.signal.aborted ? {} : withFields("error", errorDetail(error));
         slot.note = { ...note, attempted: clock(), checked: pull?.checked ?? note.checked, ...failure };
       }
@@ -344,6 +357,7 @@ export class Puller {
     this.#reported.delete(id);
     this.#surveys.delete(id);
     this.#ownVms.delete(id);
+    this.#collisions.delete(id);
     for (const code of PROBLEMS) this.#site.health?.clear(`${code} ${id}`);
   }
 

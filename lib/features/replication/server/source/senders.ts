@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../../../diagnostics/defect.ts";
+import { logFailure, logPeriodicFailure } from "../../../../diagnostics/defect.ts";
 import { errorDetail, VirtxError } from "../../../../model/error.ts";
+import { type Backoff, retryDelayMs, setbackOf } from "../../../../scheduler/jobs/retries.ts";
+import { runWhenFree, Workers } from "../../../../scheduler/jobs/workers.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { toMiB } from "../../../../storage/drivers/driver.ts";
+import { busyCause, VmBusy } from "../../../../vm/queue/errors.ts";
 import type { OperationControl } from "../../../../vm/operations/operation_handle.ts";
 import {
   type Difference,
@@ -13,10 +16,11 @@ import {
   UNVERIFIED,
   type Verification,
 } from "../../model/verification.ts";
+import { lateAfterMs } from "../../model/settings.ts";
 import { type MessageLike, msg } from "../../../../model/message.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Remotes } from "../remotes/remotes.ts";
-import { filePools, type Site } from "../common/site.ts";
+import { filePools, replaceRecord, type Site } from "../common/site.ts";
 import { readTracking } from "../common/tracking.ts";
 import { type CycleResult, runCycle } from "./cycle.ts";
 import { sweepStages } from "./staging.ts";
@@ -26,8 +30,7 @@ import type { VerifyStep } from "./verifying.ts";
 const CYCLES_MAX = 8;
 const COMPARISONS_MAX = 2;
 /** The first retry comes soon: after a switchover, the former source needs a moment to become a replica. */
-const RETRY_MIN_MS = 1_000;
-const RETRY_MAX_MS = 30_000;
+const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 30_000 };
 /** A verification that fails takes its cycle with it, so the next ones run without. */
 const VERIFY_RETRY_MS = 600_000;
 /** A start or a stop voids a cycle's scan. A verification on request gives up after so many. */
@@ -46,11 +49,14 @@ export interface Sending {
   last?: CycleResult;
   /** On the monotonic clock. */
   dueAt: number;
-  retryMs: number;
+  /** The cycles in a row that have failed or met other work. */
+  setbacks: number;
   error: MessageLike;
   activity: string;
   sentTotal: number;
-  /** Set during a scheduled cycle. */
+  /** Whether its cycle waits for other work on the VM, which `activity` names. */
+  isWaiting?: boolean;
+  /** Set while a scheduled cycle waits or runs. */
   scheduled?: AbortController | undefined;
   isComparing: boolean;
   /** Whether its last cycle has found no free turn to compare the disks. */
@@ -75,13 +81,22 @@ export class Senders {
   readonly #states = new Map<string, Sending>();
   /** The VM whose scheduled cycle verifies. One at a time does, since that reads whole disks. */
   #verifier: string | undefined;
+  readonly #workers = new Workers();
+  /** Those of all that this host sends, by VM, as of the last {@link runDue}. */
+  #records: ReadonlyMap<string, Replication> = new Map();
+  /** The VMs whose records are being written. */
+  readonly #storing = new Set<string>();
   #swept: Promise<unknown> | undefined;
 
-  /** @param onFirstPoint is called when this host has sent its first point of a VM */
+  /**
+   * @param onFirstPoint is called when this host has sent its first point of a VM
+   * @param cycle another than the real one, for a simulation
+   */
   constructor(
     site: Site,
     remotes: Remotes,
     private readonly onFirstPoint?: (record: Replication) => Promise<void>,
+    private readonly cycle: typeof runCycle = runCycle,
   ) {
     this.#site = site;
     this.#remotes = remotes;
@@ -94,7 +109,7 @@ export class Senders {
       since: this.#site.clock(),
       generation,
       dueAt: 0,
-      retryMs: RETRY_MIN_MS,
+      setbacks: 0,
       error: "",
       activity: "",
       sentTotal: 0,
@@ -126,32 +141,76 @@ export class Senders {
   /** Begins the cycles that are due, the longest overdue first. @param records of all that this host sends */
   runDue(records: readonly Replication[]): void {
     inBackground(this.#sweep());
-    const vms = new Set(records.map(({ vm }) => vm));
-    for (const vm of this.#states.keys()) if (!vms.has(vm) && !this.isBusy(vm)) this.#states.delete(vm);
-    const states = records.map((record) => ({ vm: record.vm, state: this.stateOf(record) }));
-    const free = CYCLES_MAX - states.filter(({ state }) => state.scheduled).length;
-    const verifier = this.#nextVerifier(records);
-    const due = states.filter(({ vm, state }) =>
-      (state.dueAt <= performance.now() || vm === verifier) && !this.isBusy(vm)
-    );
-    for (const { vm, state } of due.sort((a, b) => a.state.dueAt - b.state.dueAt).slice(0, free)) {
+    const earlier = this.#records;
+    this.#records = new Map(records.map((record) => [record.vm, record]));
+    for (const [vm, { last }] of this.#states) {
+      if (this.#records.has(vm)) continue;
+      const record = earlier.get(vm);
+      if (record && last && this.#site.monitor.domain(vm) === undefined) {
+        this.#storeSynced(record, last.taken);
+      }
+      if (!this.isBusy(vm)) this.#states.delete(vm);
+    }
+    const verifier = this.#nextVerifier();
+    const now = performance.now();
+    const due: { readonly record: Replication; readonly state: Sending }[] = [];
+    for (const record of records) {
+      const state = this.stateOf(record);
+      if (state.last) this.#updateSynced(record, state.last.taken);
+      if (state.scheduled || this.isBusy(record.vm)) continue;
+      if (state.dueAt <= now || record === verifier) due.push({ record, state });
+    }
+    for (const { record, state } of due.sort((a, b) => a.state.dueAt - b.state.dueAt)) {
       const stop = state.scheduled = new AbortController();
-      const verify = vm === verifier ? "resume" : undefined;
+      // The state has the failure, and the log got it when it was new.
+      const cycle = this.#runScheduled(record.vm, state, stop).catch(() => {});
+      inBackground(cycle.then(() => state.scheduled = undefined));
+    }
+  }
+
+  /** It waits for the VM before it opens a session, which the remote would end meanwhile. */
+  async #runScheduled(vm: string, state: Sending, stop: AbortController): Promise<void> {
+    const { queue, work } = this.#site;
+    await runWhenFree({
+      vm,
+      queued: { queue, kind: "capture" },
+      takeWorker: () => this.#workers.take("cycles", CYCLES_MAX, state.dueAt),
+      isWanted: () => !stop.signal.aborted && !work.isClosing && this.#records.has(vm) && !this.isBusy(vm),
+      onWait(wait) {
+        state.isWaiting = true;
+        state.activity = typeof wait === "string" ? QUEUED : `waiting for ${wait.name}`;
+      },
+    }, async () => {
+      state.isWaiting = false;
+      const record = this.#records.get(vm);
+      const verifies = record && this.#mayVerify(record) && this.#nextVerifier() === record;
+      const verify = verifies ? "resume" : undefined;
       if (verify) this.#verifier = vm;
-      const cycle = this.#site.work.queued(
-        vm,
-        "replicate",
-        { kind: "replication", origin: "schedule" },
-        ({ signal }) => {
-          signal.addEventListener("abort", () => stop.abort(signal.reason));
-          return this.#cycle(vm, stop.signal, { verify });
-        },
-      ).finally(() => {
+      await work.queued(vm, "replicate", { kind: "replication", origin: "schedule" }, ({ signal }) => {
+        signal.addEventListener("abort", () => stop.abort(signal.reason));
+        return this.#cycle(vm, stop.signal, { verify });
+      }).finally(() => {
         if (verify) this.#verifier = undefined;
       });
-      // The state has the failure, and the log got it when it was new.
-      inBackground(cycle.catch(() => {}).then(() => state.scheduled = undefined));
-    }
+    });
+  }
+
+  /** Keeps `synced` in the record while the replica is half-way to being late. */
+  #updateSynced(record: Replication, taken: number): void {
+    const isBehind = this.#site.clock() - taken > lateAfterMs(record.settings) / 2;
+    const wanted = isBehind ? taken : undefined;
+    if (record.synced?.taken !== wanted) this.#storeSynced(record, wanted);
+  }
+
+  /** The next pass repeats a write that fails, if the VM is still here. */
+  #storeSynced(record: Replication, taken: number | undefined): void {
+    const { log, work } = this.#site;
+    const synced = taken === undefined ? undefined : { generation: record.generation, taken };
+    if (this.#storing.has(record.vm) || work.isClosing) return;
+    this.#storing.add(record.vm);
+    const stored = work.awaited(replaceRecord(this.#site, record, { synced }))
+      .catch((error) => logPeriodicFailure(log, "cannot store the age of a replica", error));
+    inBackground(stored.finally(() => this.#storing.delete(record.vm)));
   }
 
   /** Runs a cycle now. Needs {@link exclusively}. */
@@ -208,8 +267,9 @@ export class Senders {
     const isScheduled = cancelled !== undefined && cancelled === state.scheduled?.signal;
     try {
       await this.#sweep();
-      if (!state.isQueued) state.activity = "sending changes";
-      const result = await runCycle(site, this.#remotes, record, {
+      state.isWaiting = false;
+      state.activity = state.isQueued ? QUEUED : "sending changes";
+      const result = await this.cycle(site, this.#remotes, record, {
         signal,
         keep,
         verify,
@@ -234,42 +294,46 @@ export class Senders {
       });
       if (state.last === undefined) await this.onFirstPoint?.(record);
       if (String(state.error) !== "") site.log.info("a VM is replicated again", { vm });
-      Object.assign(state, { last: result, error: "", dueAt: began + everyMs, retryMs: RETRY_MIN_MS });
+      Object.assign(state, { last: result, error: "", dueAt: began + everyMs, setbacks: 0 });
       state.isQueued = false;
       if (verify) state.verifiesFrom = 0;
       return result;
     } catch (error) {
       if (signal.aborted) throw signal.reason;
-      if (verify) state.verifiesFrom = performance.now() + VERIFY_RETRY_MS;
+      const setback = setbackOf(error);
+      const hasFailed = setback === "failed";
+      if (verify && hasFailed) state.verifiesFrom = performance.now() + VERIFY_RETRY_MS;
       state.isQueued = error instanceof NoTurn;
-      const message = state.isQueued ? "" : errorDetail(error);
-      if (!state.isQueued && String(message) !== String(state.error)) {
+      state.isWaiting = !hasFailed && !state.isQueued;
+      if (state.isWaiting) state.activity = waitFor(error);
+      const message = hasFailed ? errorDetail(error) : "";
+      if (hasFailed && String(message) !== String(state.error)) {
         logFailure(site.log, "warn", "cannot replicate a VM", error, { vm });
       }
-      Object.assign(state, {
-        error: message,
-        dueAt: performance.now() + Math.min(everyMs, state.retryMs),
-        retryMs: Math.min(RETRY_MAX_MS, 2 * state.retryMs),
-      });
+      state.error = message;
+      state.dueAt = performance.now() + retryDelayMs(setback, ++state.setbacks, everyMs, BACKOFF);
       throw error;
     } finally {
-      Object.assign(state, { activity: state.isQueued ? QUEUED : "", isComparing: false });
+      if (!state.isWaiting) state.activity = state.isQueued ? QUEUED : "";
+      state.isComparing = false;
     }
   }
 
   /** The VM whose verification is the longest overdue, among those whose cycles work. */
-  #nextVerifier(records: readonly Replication[]): string | undefined {
+  #nextVerifier(): Replication | undefined {
     if (this.#verifier !== undefined) return undefined;
-    const waiting = records.filter((record) => {
-      const { last, error, isQueued, verification, verifiesFrom, dueAt } = this.stateOf(record);
-      // A round begins at once, and then advances with the regular cycles.
-      const from = verification.round ? Math.max(verifiesFrom, dueAt) : verifiesFrom;
-      return last && String(error) === "" && !isQueued && from <= performance.now() &&
-        !this.isBusy(record.vm) &&
-        isDue(verification, record.settings, this.#site.clock());
-    });
+    const waiting = [...this.#records.values()].filter((record) => this.#mayVerify(record));
     const verifiedOf = (record: Replication): number => this.stateOf(record).verification.verified;
-    return waiting.sort((a, b) => verifiedOf(a) - verifiedOf(b))[0]?.vm;
+    return waiting.sort((a, b) => verifiedOf(a) - verifiedOf(b))[0];
+  }
+
+  #mayVerify(record: Replication): boolean {
+    const { last, error, isQueued, isWaiting, verification, verifiesFrom, dueAt } = this.stateOf(record);
+    // A round begins at once, and then advances with the regular cycles.
+    const from = verification.round ? Math.max(verifiesFrom, dueAt) : verifiesFrom;
+    return last !== undefined && String(error) === "" && !isQueued && !isWaiting &&
+      from <= performance.now() &&
+      !this.isBusy(record.vm) && isDue(verification, record.settings, this.#site.clock());
   }
 
   /** Once, and before the first cycle. The VMs of an earlier virtxd may be on other hosts by now. */
@@ -286,4 +350,10 @@ export class Senders {
     if (mayWait && others.length >= COMPARISONS_MAX) throw new NoTurn("vm_busy", QUEUED);
     Object.assign(state, { isComparing: true, isQueued: false, activity: "comparing disks" });
   }
+}
+
+/** The activity after a cycle has met other work. */
+function waitFor(error: unknown): string {
+  const cause = busyCause(error);
+  return `waiting for ${cause instanceof VmBusy ? cause.blocker.name : "other work"}`;
 }

@@ -69,7 +69,8 @@ export async function testReplica(
   }
   const choices = { name: original.name, networks: {}, paths, isSwitchover: false };
   const { xml } = await localDefinition(site, uuid, saved, point, choices);
-  held.defer(() => endDrill(site, uuid));
+  let hasPassed = false;
+  held.defer(() => endDrill(site, uuid, hasPassed));
   if (state.uefi) await bench.file(STORED_VARIABLES, state.uefi);
   const tpm = tpmOf(uuid, xml);
   const tpmState = tpm && state[TPM_PARTS[tpm.version]];
@@ -79,5 +80,6 @@ export async function testReplica(
   const guest = drillXml(xml, chains, `${bench.directory}/${STORED_VARIABLES}`);
   const reason = await bootDrill(hypervisor, uuid, guest, deadline, signal);
   if (reason !== "") throw new VirtxError("conflict", reason);
+  hasPassed = true;
   return Math.ceil((performance.now() - began) / 1_000);
 }

@@ -4,7 +4,7 @@ import { Health } from "../../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../../lib/diagnostics/log.ts";
 import { Hypervisor } from "../../../../../lib/libvirt/hypervisor.ts";
 import { NetModel, NetType } from "../../../../../lib/model/enums.ts";
-import { BackupSchedule } from "../../../../../lib/features/backups/server/schedule.ts";
+import { CheckSchedule } from "../../../../../lib/features/backups/server/check_schedule.ts";
 import { diskAt } from "../../../../support/shared_storage.ts";
 import { VmHost } from "../../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../../support/vmdef_examples.ts";
@@ -53,9 +53,7 @@ Deno.test("a drill whose guest has no agent", async (t) => {
   await t.step("stays a problem until the schedule has tested a later backup", async () => {
     let now = Date.now();
     const health = new Health(), tested: string[] = [];
-    const schedule = new BackupSchedule({
-      slots: host.backupServices.slots,
-      offsite: vms.backupService.offsite,
+    const schedule = new CheckSchedule({
       backups,
       store,
       health,

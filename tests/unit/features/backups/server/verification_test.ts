@@ -4,6 +4,7 @@ import { Health } from "../../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../../lib/diagnostics/log.ts";
 import { VirtxError } from "../../../../../lib/model/error.ts";
 import { decodeManifest } from "../../../../../lib/storage/backups/backup_manifest.ts";
+import { CheckSchedule } from "../../../../../lib/features/backups/server/check_schedule.ts";
 import { BackupSchedule, type Track } from "../../../../../lib/features/backups/server/schedule.ts";
 import { run } from "../../../../support/run.ts";
 import { diskAt } from "../../../../support/shared_storage.ts";
@@ -37,7 +38,11 @@ async function start() {
   const path = (name: string, file: string) => store.file({ vm, pool: "/vms", name }, file);
   return {
     ...{ vm, backups, store, shared, io, path },
-    scheduling: { slots: host.backupServices.slots, offsite: vms.backupService.offsite },
+    scheduling: {
+      queue: vms.primitives.queue,
+      slots: host.backupServices.slots,
+      offsite: vms.backupService.offsite,
+    },
     take: async () => (await backups.take(vm, BACKUP)).name,
     afterBackup: (task: () => Promise<void>) => onFinished = task,
     /** Adds an incremental backup with UEFI variables. */
@@ -162,6 +167,7 @@ Deno.test("schedules keep the last good backup, replace a damaged one, and verif
     clock: () => now,
     log: silentLogger,
   });
+  const checks = new CheckSchedule({ backups, store, clock: () => now, log: silentLogger });
   const intact = async () => (await backups.list(vm)).map(({ flaw }) => flaw === "");
   const damageLatest = async () => scene.flip((await store.list(vm)).at(-1)?.name ?? "", IMAGE, DATA);
   const backUp = async () => {
@@ -179,7 +185,7 @@ Deno.test("schedules keep the last good backup, replace a damaged one, and verif
   await damageLatest();
   for (const isIntact of [true, false]) {
     now += 20 * DAY_MS;
-    await schedule.verify(new Map([[vm, { everyMs: 30 * DAY_MS }]]), track);
+    await checks.verify(new Map([[vm, { everyMs: 30 * DAY_MS }]]), track);
     assert.deepEqual(await intact(), [isIntact]);
   }
 });

@@ -1,0 +1,118 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/diagnostics/log.ts";
+import { DEFAULT_SETTINGS } from "../../../../lib/features/replication/model/settings.ts";
+import type { Replication } from "../../../../lib/features/replication/schema/objects.ts";
+import type { Site } from "../../../../lib/features/replication/server/common/site.ts";
+import type { Remotes } from "../../../../lib/features/replication/server/remotes/remotes.ts";
+import type { CycleResult } from "../../../../lib/features/replication/server/source/cycle.ts";
+import { Senders } from "../../../../lib/features/replication/server/source/senders.ts";
+import { faultsOf, sourceStatus } from "../../../../lib/features/replication/server/status.ts";
+import { VirtxError } from "../../../../lib/model/error.ts";
+import { delay } from "../../../../lib/std/delay.ts";
+import { systemTimers } from "../../../../lib/std/timers.ts";
+import type { WorkRequest } from "../../../../lib/vm/queue/entry.ts";
+import { VmQueue } from "../../../../lib/vm/queue/queue.ts";
+
+/** The records of replicated VMs, and hosts whose cycles only succeed or fail. */
+function scene(vms: readonly string[]) {
+  const settings = { ...DEFAULT_SETTINGS, every: 30, verify: 0 };
+  const records = new Map(vms.map((vm): [string, Replication] => [
+    vm,
+    { vm, name: vm, remote: "far", role: "source", generation: 1, settings, isArmed: true },
+  ]));
+  const shared = { now: 1e12, error: undefined as VirtxError | undefined, warnings: 0, writes: 0 };
+  function host() {
+    const here = new Set(vms);
+    const queue = new VmQueue({ timers: systemTimers });
+    const site = {
+      queue,
+      clock: () => shared.now,
+      log: { ...silentLogger, warn: () => shared.warnings++ },
+      monitor: { domain: (vm: string) => here.has(vm) ? {} : undefined },
+      storage: { pools: { mounted: () => new Map() } },
+      work: {
+        closing: new AbortController().signal,
+        awaited: (work: unknown) => work,
+        queued: (vm: string, _verb: string, request: WorkRequest, task: () => Promise<unknown>) =>
+          queue.run(vm, request, task),
+      },
+      replications: {
+        of: (vm: string) => Promise.resolve(records.get(vm)),
+        change(vm: string, change: (now: Replication | undefined) => Replication) {
+          shared.writes++;
+          return Promise.resolve(records.set(vm, change(records.get(vm))).get(vm));
+        },
+      },
+    } as unknown as Site;
+    const cycle = () =>
+      shared.error
+        ? Promise.reject(shared.error)
+        : Promise.resolve({ taken: shared.now, obstacle: "" } as CycleResult);
+    const senders = new Senders(site, {} as Remotes, undefined, cycle);
+    function status(vm: string) {
+      const record = records.get(vm) ?? assert.fail();
+      return sourceStatus(record, senders.stateOf(record), shared.now);
+    }
+    async function tick(): Promise<void> {
+      senders.runDue([...records.values()].filter(({ vm }) => here.has(vm)));
+      await delay(1);
+    }
+    const problems = (vm: string) =>
+      Array.from(faultsOf(site, [status(vm)], []).values(), ({ reason }) => `${reason}`);
+    return { here, queue, status, tick, problems };
+  }
+  return { shared, host };
+}
+
+Deno.test("cycles that wait for backups are no errors, and hold up no other VM", async () => {
+  const busy = Array.from({ length: 10 }, (_, index) => `busy${index}`);
+  const { shared, host } = scene([...busy, "free"]);
+  const { queue, status, tick, problems } = host();
+  const backups = busy.map((vm) => queue.hold(vm, { kind: "backup", origin: "schedule" }));
+  await tick();
+  assert.equal(status("free").synced, shared.now);
+  assert.deepEqual([status("busy0").activity, status("busy0").error], ["waiting for a backup", ""]);
+  assert.deepEqual(problems("busy0"), []);
+  shared.now += 600_000;
+  assert.deepEqual(problems("busy0"), [
+    'the replica of "busy0" is not being updated; it is waiting for a backup',
+  ]);
+  for (const backup of backups) backup[Symbol.dispose]();
+  await delay(1);
+  assert.deepEqual([status("busy9").synced, status("busy9").activity, shared.warnings], [shared.now, "", 0]);
+});
+
+Deno.test("a cycle's collision is neither an error nor a warning, unlike its failure", async () => {
+  for (const [code, error, warnings] of [["vm_busy", "", 0], ["unreachable", "no", 1]] as const) {
+    const { shared, host } = scene(["web"]);
+    const { status, tick } = host();
+    shared.error = new VirtxError(code, "no");
+    await tick();
+    assert.deepEqual([status("web").error, shared.warnings], [error, warnings]);
+  }
+});
+
+Deno.test("a replica's age follows its VM to another host, and regular cycles store nothing", async () => {
+  const { shared, host } = scene(["web"]);
+  const first = host();
+  await first.tick();
+  await first.tick();
+  const synced = shared.now;
+  assert.equal(shared.writes, 0);
+  first.here.delete("web");
+  await first.tick();
+
+  const second = host();
+  shared.error = new VirtxError("unreachable", "no line");
+  shared.now += 360_000;
+  await second.tick();
+  assert.equal(second.status("web").synced, synced);
+  assert.deepEqual(second.problems("web"), ['the replica of "web" is 6 minutes old: no line']);
+
+  const third = host();
+  shared.error = undefined;
+  await third.tick();
+  await third.tick();
+  assert.equal(host().status("web").synced, 0, "an outdated time would make it late after a restart");
+});
