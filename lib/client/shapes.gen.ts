@@ -435,7 +435,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   VaultVm: { vm: "string", taken: "number", tested: "number", passed: "boolean", incomplete: "VaultVmIncomplete?", name: "string?", backups: "number?", size: "number?", alert: "string?", overdue: "boolean?", note: "string?" },
   VaultVmIncomplete: { taken: "number", lacks: "string[]", complete: "number" },
   VaultVmList: { time: "number", expires: "number?", detailed: "boolean?", more: "boolean", items: "VaultVm[]" },
-  Vm: { uuid: "string", def: "Vmdef", machine: "string?", emulated: "boolean?", libvirtname: "string?", former_paths: "VmFormerPath[]?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
+  Vm: { uuid: "string", def: "Vmdef", machine: "string?", emulated: "boolean?", libvirtname: "string?", former_paths: "VmFormerPath[]?", managedsave: "boolean?", flaw: "string?", guard: "string?", pending: "PendingChange[]?", lastend: "GuestEnd?", waiting: "WaitingWork[]?", runinfo: "Vmruninfo", stats: "Vmstats", ts: "number" },
   VmBottlenecks: { summary: "string", seconds: "number", items: "Bottleneck[]", cpuwait: "number?", hostcpu: "number?", limits: "GuestLimits?", neighbours: "BusyNeighbour[]", samples: "CpuWaitSamples" },
   VmFacts: { uuid: "string", disksize: "number", started: "number?", upsince: "number?", fullest: "GuestFileSystem?" },
   VmFirewall: { nics: "VmFirewallNic[]", log: "VmFirewallLogItem[]" },
@@ -458,6 +458,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   VmstatsOplog: { items: "Operation[]" },
   VolumePoolObjectListAnswer: { items: "VolumePoolObjectListAnswerItem[]" },
   VolumePoolObjectListAnswerItem: { name: "string", spec: "unknown{}" },
+  WaitingWork: { what: "string", scheduled: "boolean", since: "number", waitsfor: "string" },
   Whoami: { name: "string", role: "Role", scope: "TokenScope?", team: "string?" },
   WorkflowPlan: { steps: "WorkflowStep[]", warnings: "string[]", warnings_fields: "MessageFields[]?" },
   WorkflowStep: { action: "string", disk: "string?", what: "string" },
@@ -723,5 +724,5 @@ export interface Shapes {
   Team: api.Team; TeamList: api.TeamList; TeamMember: api.TeamMember; Token: api.Token; TokenList: api.TokenList; TokenScope: api.TokenScope; TokenScopeCustom: api.TokenScopeCustom; TokenScopeLimits: api.TokenScopeLimits; TrackedOperation: api.TrackedOperation; TrashList: api.TrashList; TrashUndo: api.TrashUndo; TrashUndoDisk: api.TrashUndoDisk; TrashedFile: api.TrashedFile; TrashedOrphan: api.TrashedOrphan; TrashedOrphans: api.TrashedOrphans; TrashedVm: api.TrashedVm; TrashedVmCustomItem: api.TrashedVmCustomItem; TunnelTarget: api.TunnelTarget;
   UnlistedSnapshots: api.UnlistedSnapshots; UnrestorableBackup: api.UnrestorableBackup; UnsearchedPart: api.UnsearchedPart; Upload: api.Upload; UploadedFile: api.UploadedFile; Usage: api.Usage; UsageHistory: api.UsageHistory; UserAccount: api.UserAccount; UserAccountList: api.UserAccountList; UserCredential: api.UserCredential; UserCredentials: api.UserCredentials; UserDataDigest: api.UserDataDigest;
   Vault: api.Vault; VaultInvitation: api.VaultInvitation; VaultList: api.VaultList; VaultObjectListAnswer: api.VaultObjectListAnswer; VaultObjectListAnswerItem: api.VaultObjectListAnswerItem; VaultPullResult: api.VaultPullResult; VaultSource: api.VaultSource; VaultSourceKeep: api.VaultSourceKeep; VaultSourceSelector: api.VaultSourceSelector; VaultSourceSelectorCustom: api.VaultSourceSelectorCustom; VaultVm: api.VaultVm; VaultVmIncomplete: api.VaultVmIncomplete; VaultVmList: api.VaultVmList; Vm: api.Vm; VmBottlenecks: api.VmBottlenecks; VmFacts: api.VmFacts; VmFirewall: api.VmFirewall; VmFirewallLogItem: api.VmFirewallLogItem; VmFirewallNic: api.VmFirewallNic; VmFirewallNicDefault: api.VmFirewallNicDefault; VmFirewallNicGroup: api.VmFirewallNicGroup; VmFirewallNicRule: api.VmFirewallNicRule; VmFormerPath: api.VmFormerPath; VmIsolation: api.VmIsolation; VmList: api.VmList; VmListFields: api.VmListFields; VmListFieldsCustom: api.VmListFieldsCustom; VmListItem: api.VmListItem; VmMetrics: api.VmMetrics; VmRunstate: api.VmRunstate; VmUsage: api.VmUsage; Vmruninfo: api.Vmruninfo; Vmstats: api.Vmstats; VmstatsOplog: api.VmstatsOplog; VolumePoolObjectListAnswer: api.VolumePoolObjectListAnswer; VolumePoolObjectListAnswerItem: api.VolumePoolObjectListAnswerItem;
-  Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
+  WaitingWork: api.WaitingWork; Whoami: api.Whoami; WorkflowPlan: api.WorkflowPlan; WorkflowStep: api.WorkflowStep;
 }

@@ -265,9 +265,24 @@ export interface Vm {
   /** What its next start changes. Undefined if it has no guest, or if libvirt does not tell now. */
   readonly pending?: readonly PendingChange[] | undefined;
   readonly lastend?: GuestEnd | undefined;
+  /** Undefined if nothing waits. */
+  readonly waiting?: readonly WaitingWorkItem[] | undefined;
   readonly runinfo: Vmruninfo;
   readonly stats: Vmstats;
   readonly ts: number;
+}
+
+/** Work that waits for other work on its VM. */
+export interface WaitingWorkItem {
+  readonly what: string;
+  readonly scheduled: boolean;
+  readonly since: number;
+  readonly waitsfor: string;
+}
+
+/** `a backup (scheduled) is waiting for a merge of snapshots` */
+export function waitingText({ what, scheduled, waitsfor }: WaitingWorkItem): string {
+  return `${what}${scheduled ? " (scheduled)" : ""} is waiting for ${waitsfor}`;
 }
 
 /**

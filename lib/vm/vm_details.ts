@@ -25,6 +25,8 @@ import { unknownVm } from "../model/error_texts.ts";
 import type { Registry } from "../registry/registry.ts";
 import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { formerDiskPaths } from "../domain_xml/disk_history.ts";
+import type { VmQueue } from "./queue/queue.ts";
+import type { Clock } from "../std/clock.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
@@ -38,6 +40,8 @@ export interface VmDetailsOptions {
   readonly pending: Pick<PendingChanges, "of">;
   readonly registeredVms: RegisteredVms;
   readonly ends?: Pick<EndLog, "of"> | undefined;
+  readonly queue: Pick<VmQueue, "waitingWork">;
+  readonly clock: Clock;
   readonly log: Logger;
 }
 
@@ -80,6 +84,7 @@ export class VmDetails {
     ]);
     // A guest keeps its accelerator until it ends.
     const emulated = isEmulated(domain.xml) !== (pending ?? []).some(({ field }) => field === "emulated");
+    const waiting = this.#o.queue.waitingWork(uuid, this.#o.clock());
     return {
       uuid,
       def: sized,
@@ -92,6 +97,7 @@ export class VmDetails {
       ...(guard && { guard }),
       ...(pending && { pending }),
       ...(lastend && { lastend }),
+      ...(waiting.length > 0 && { waiting }),
       runinfo: {
         runstate: domain.runstate,
         host: monitor.uuid,

@@ -332,6 +332,13 @@ const GuestEnd = z.object({
   description: "How the VM's previous guest on this host ended, if nobody asked for it",
 });
 
+const WaitingWork = z.object({
+  what: text("The work, in words: a backup"),
+  scheduled: flag("Whether a schedule has asked for it"),
+  since: timestamp("When it began to wait"),
+  waitsfor: text("The work that has to end first, in words"),
+}).openapi("WaitingWork");
+
 export const VmSchema = z.object({
   uuid: Uuid,
   def: VmdefSchema,
@@ -358,6 +365,9 @@ export const VmSchema = z.object({
       "What the next start changes, because the guest differs from the definition. Missing if there is no guest, or if that is not known now",
   }),
   lastend: GuestEnd.optional(),
+  waiting: z.array(WaitingWork).optional().openapi({
+    description: "The work that waits for other work on the VM, the next first. Missing if there is none",
+  }),
   runinfo: VmruninfoSchema,
   stats: Vmstats,
   ts: timestamp("When this was measured"),

@@ -68,13 +68,19 @@ function operationListView(directory: Directory, context: Context): View<Operati
       { heading: "BY", text: ({ by }) => by, minWidth: 5, spare: 6 },
       {
         heading: "WHY",
-        text: ({ op, error, warning }) => error?.message ?? (op === END_OPERATION ? warning : "-"),
+        text: whyText,
         minWidth: 12,
         wraps: true,
       },
     ],
     record: (operation) => operationRecord(operation, directory),
   };
+}
+
+function whyText({ op, error, warning, progress }: OperationItem): string {
+  if (error) return error.message;
+  if (progress?.waitsfor) return `waiting for ${progress.waitsfor}`;
+  return op === END_OPERATION ? warning : "-";
 }
 
 /** An operation, for programs. */

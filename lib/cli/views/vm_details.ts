@@ -16,7 +16,15 @@ import { isKeptDisk, isKeptNet, kindOfNet } from "../../model/definition/kept.ts
 import type { Operation } from "../../model/operation.ts";
 import { WATCHDOG_TEXTS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICY_TEXTS } from "../../model/io_error_policy.ts";
-import { allDisks, type Cpudef, type Disk, type Net, vcpus, type Vmdef } from "../../model/vm.ts";
+import {
+  allDisks,
+  type Cpudef,
+  type Disk,
+  type Net,
+  vcpus,
+  type Vmdef,
+  waitingText,
+} from "../../model/vm.ts";
 import { hyphenated } from "../../model/words.ts";
 import { cloudInitText } from "../definition/cloud_init.ts";
 import { networkOf } from "../../model/network.ts";
@@ -91,6 +99,9 @@ export async function vmText(
         ...vm.lastend?.restarts
           ? [["Next", "it restarts when its storage is back; virtx vm stop prevents that"] as const]
           : [],
+        ...(vm.waiting ?? []).map((work, at) =>
+          [at === 0 ? "Waiting" : "", `${waitingText(work)}, for ${age(work.since, now)}`, "yellow"] as const
+        ),
         ...vm.flaw === "" ? [] : [["Definition", `only a part of it: ${vm.flaw}`, "red"] as const],
         ["Host", o.hostName(vm.host)],
         ...o.addresses?.length ? [["Addresses", o.addresses.join(", ")] as const] : [],
@@ -209,6 +220,7 @@ export function vmRecord(
     since: instantOrNull(vm.since),
     next: vm.next || null,
     lastend: vm.lastend ? { ...vm.lastend, at: instantOrNull(vm.lastend.at) } : null,
+    waiting: (vm.waiting ?? []).map((work) => ({ ...work, since: instantOrNull(work.since) })),
     host: hostName(vm.host),
     hostuuid: vm.host,
     guard: vm.guard || null,

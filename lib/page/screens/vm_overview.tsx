@@ -8,7 +8,7 @@ import { OFF } from "../../model/cluster/desired_state.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import { Firmware, Runstate } from "../../model/enums.ts";
 import { reachableAddresses } from "../../model/guest.ts";
-import { vcpus } from "../../model/vm.ts";
+import { vcpus, waitingText } from "../../model/vm.ts";
 import { type Action, ACTIONS, perform, targetsOf } from "../actions/actions.tsx";
 import { useHa } from "../actions/definitions.ts";
 import { setProtection } from "../actions/protection.ts";
@@ -63,6 +63,9 @@ export function Overview({ row, vm, siteMap }: Props & WithSiteMap): JSX.Element
       {def.firmware === Firmware.uefi && <SecureBootNote vm={row} />}
       {runinfo.why && <Note tone="bad">It is paused: {runinfo.why}</Note>}
       {lastend && !isRunning && <Note tone="warn">Last ended {dateText(lastend.at)}: {lastend.why}</Note>}
+      {vm.waiting?.map((work, at) => (
+        <Note key={at} tone="warn">Since {dateText(work.since)}, {waitingText(work)}.</Note>
+      ))}
       {vm.emulated && (
         <Note tone="warn">It is emulated, which is slow. On a host with KVM, Modernize converts it.</Note>
       )}

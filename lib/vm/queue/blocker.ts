@@ -45,8 +45,13 @@ const LABELS: Partial<Record<WorkKind, WorkLabel>> = {
 export function labelOf(kind: WorkKind, what: MessageLike | undefined): WorkLabel {
   const known = LABELS[kind];
   if (known) return known;
-  const name = operationName(what);
+  const name = kind === "snapshot" && what === undefined ? safe("a snapshot") : operationName(what);
   return { name: String(name), activity: msg`${name} is in progress` };
+}
+
+/** How work that waits is listed: `a backup`, `update VM "web1"`. */
+export function titleOf(kind: WorkKind, what: MessageLike | undefined): string {
+  return LABELS[kind]?.name ?? String(what ?? (kind === "snapshot" ? "a snapshot" : "a change"));
 }
 
 export function operationName(what: MessageLike | undefined): MessageLike {

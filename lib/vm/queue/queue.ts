@@ -7,11 +7,12 @@ import { VirtxError } from "../../model/error.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { OperationHandle } from "../operations/operation_handle.ts";
-import type { Blocker } from "./blocker.ts";
+import { type Blocker, titleOf } from "./blocker.ts";
 import { Entry, type Reservation, type RunningWork, type WorkRequest } from "./entry.ts";
 import { asInterrupted, refusalOf, WorkInterrupted } from "./errors.ts";
 import { Lane } from "./lane.ts";
 import { byPriority, COPIES, decide, holdsLock, type Work, type WorkKind } from "./rules.ts";
+import type { WaitingWorkItem } from "../../model/vm.ts";
 
 export type { RunningWork, WorkRequest };
 
@@ -144,6 +145,22 @@ export class VmQueue {
       running: this.#running(vm).map((entry) => entry.asBlocker()),
       waiting: waiting.map((entry) => ({ ...entry.asBlocker(), waitsFor: entry.blockedBy?.asBlocker() })),
     };
+  }
+
+  /** What waits, as users see it, in the order in which it would begin. @param now UTC milliseconds */
+  waitingWork(vm: string, now: number): readonly WaitingWorkItem[] {
+    return [...this.#lanes.get(vm)?.waiting ?? []].sort(byPriority).flatMap((entry) => {
+      const { kind, origin, request, since, blockedBy, reservation } = entry;
+      // A reservation that is kept waits for its own work. Nobody has asked for the other two.
+      const isHidden = reservation?.keep && reservation.wasReady || kind === "cleanup" || kind === "recovery";
+      if (blockedBy === undefined || isHidden) return [];
+      return {
+        what: request.label?.name ?? titleOf(kind, request.what),
+        scheduled: origin === "schedule",
+        since: Math.round(now - (this.#timers.now() - since)),
+        waitsfor: blockedBy.asBlocker().name,
+      };
+    });
   }
 
   /** The signals by which the copies of a VM are interrupted. */

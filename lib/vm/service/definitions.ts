@@ -78,6 +78,8 @@ export function createDefinitionParts(
     guestLeases,
     pending,
     ends,
+    queue: local.queue,
+    clock,
     log,
     registeredVms: new RegisteredVms({ inventory, registry }),
   });

@@ -12,6 +12,7 @@ import { vmDefinitionPage } from "../../../scripts/reference/vm_definition.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { refusalsPage } from "../../lab/support/matrix/refusals.ts";
 import { fixture, golden } from "../../support/fixtures.ts";
+import { workQueuePage } from "../../../scripts/reference/work_queue.ts";
 
 /** Relative to tests/fixtures. help_test.ts keeps cli.md current. */
 const REFERENCE = "../../lib/docs/reference";
@@ -26,6 +27,7 @@ Deno.test("the generated reference pages are current", async () => {
     errors: errorsPage(),
     "engine-defects": engineDefectsPage(),
     refusals: refusalsPage(),
+    "work-queue": workQueuePage(),
     metrics: metricsPage(await (await fetch(`${address}/metrics`)).text()),
     "vm-definition": vmDefinitionPage(await (await fetch(`${address}/openapi.json`)).json()),
   };

@@ -57,8 +57,8 @@ export function addDiskOperations(
     tag: "VMs",
     summary: "Free the space of zeros in the thin disks of a VM",
     description:
-      "The VM must be off. Its disks read the same before, during and after that. It gives way to other " +
-      "operations on the VM.",
+      "The VM must be off. Its disks read the same before, during and after that. Another request for " +
+      "the VM interrupts it; scheduled work waits.",
     answers: { 200: { description: "How much was freed", schema: SparsifiedSchema } },
     at: "vm",
     tracked: true,

@@ -261,6 +261,19 @@ Deno.test("a merge that waits for a reader holds up no backup", async () => {
   assert.equal((await scene.send("backup", "schedule")).state, "running");
 });
 
+Deno.test("waitingWork lists operations and reservations, the next first", async () => {
+  const scene = new Scene();
+  await scene.send("backup", "schedule");
+  using _place = scene.queue.reserve(VM, { kind: "snapshot", origin: "schedule" });
+  await scene.send("recovery", "schedule");
+  await scene.pass(5_000);
+  await scene.send("disk-change", "user", { what: 'delete VM "web1"', waitsIfBusy: true });
+  assert.deepEqual(scene.queue.waitingWork(VM, 100_000), [
+    { what: 'delete VM "web1"', scheduled: false, since: 100_000, waitsfor: "a backup" },
+    { what: "a snapshot", scheduled: true, since: 95_000, waitsfor: "a backup" },
+  ]);
+});
+
 Deno.test("observed work blocks until it ends", async () => {
   const scene = new Scene();
   const ending = Promise.withResolvers<void>();
