@@ -147,7 +147,7 @@ export async function inTerminal([program = "", ...args]: readonly string[]): Pr
 }
 
 /** Forwards a signal. Only root can signal sudo. Errors are ignored, because the process may have ended. */
-async function passOn(signal: string, pid: number): Promise<void> {
+export async function passOn(signal: string, pid: number): Promise<void> {
   try {
     await run(await asRoot(["kill", `-${signal}`, String(pid)]));
   } catch (error) {

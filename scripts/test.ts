@@ -25,6 +25,7 @@ import { handBack } from "./root.ts";
 import { currentRootName } from "./stack/root.ts";
 import { Dependencies } from "./test/dependencies.ts";
 import { readDurations } from "./test/durations.ts";
+import { Interruption } from "./test/interruption.ts";
 import { parseOptions } from "./test/options.ts";
 import { closingLines } from "./test/outcome.ts";
 import { inputDigests, Passes } from "./test/passes.ts";
@@ -77,7 +78,9 @@ async function main(): Promise<number> {
   await installFor(onThisSystem.flatMap(({ files }) => files), dependencies, printedProgress);
   const invocation = { execPath: Deno.execPath(), version: Deno.version.deno, env };
   const surveys: string[] = [];
+  using interruption = new Interruption();
   const outcome = await runPlan(parts, {
+    signal: interruption.signal,
     invocation,
     passes,
     roots,

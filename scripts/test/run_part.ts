@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { pathToFileURL } from "node:url";
+import { inBackground } from "../../lib/std/background.ts";
 import { ROOT } from "../paths.ts";
-import { asRoot } from "../root.ts";
+import { asRoot, passOn } from "../root.ts";
 import { Cgroup } from "./cgroup.ts";
 import type { Usage } from "./durations.ts";
 import type { Part } from "./parts.ts";
@@ -11,6 +12,8 @@ import { heard } from "./transcript.ts";
 export interface RunOptions {
   /** Copies the output to this terminal as it comes. */
   readonly isPrinted: boolean;
+  /** Sends the part SIGTERM, at which labs and stacks end all that they have started. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** How the process of a part ended. */
@@ -32,7 +35,8 @@ const WITH_OWN_LOOPBACK = ["unshare", "--net", "sh", "-c", 'ip link set lo up &&
  * Tests that need nothing from outside; the others download packages. Those in a browser must not see the
  * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
  */
-const NEED_NO_NETWORK = /^tests\/((unit|lab)\b(?!\/(mixed_cluster|upgrade)_test)|long\/(.*\/)?(page|rbd)_)/;
+const NEED_NO_NETWORK =
+  /^tests\/((unit|lab|soak)\b(?!\/(mixed_cluster|upgrade)_test)|long\/(.*\/)?(page|rbd)_)/;
 
 /** Runs a step as the calling user, or tests as root. Types are checked by a step. */
 export async function runPart(part: Part, options: RunOptions): Promise<PartRun> {
@@ -77,10 +81,13 @@ async function runCommand(argv: readonly string[], options: RunOptions): Promise
   await using cgroup = await Cgroup.around(child.pid);
   await child.stdin.close();
   const began = performance.now();
+  const terminate = (): void => inBackground(passOn("TERM", child.pid));
+  if (options.signal?.aborted) terminate();
+  options.signal?.addEventListener("abort", terminate);
   const [out, err, { success }] = await Promise.all([
     heard(child.stdout, options.isPrinted ? Deno.stdout : undefined),
     heard(child.stderr, options.isPrinted ? Deno.stderr : undefined),
-    child.status,
+    child.status.finally(() => options.signal?.removeEventListener("abort", terminate)),
   ]);
   const wall = (performance.now() - began) / 1000;
   return { success, output: out + err, usage: await cgroup?.usage(wall) ?? { wall } };

@@ -23,13 +23,17 @@ export interface RunContext {
   readonly recorder: Recorder | undefined;
   /** Gets each note that a step has printed. */
   readonly onNote?: (note: string, part: Part) => void;
+  /** Ends the parts that run, and starts no others. */
+  readonly signal?: AbortSignal;
 }
 
 /**
  * Runs the parts and reports each as it ends. A part in which something only took too long is run once more,
  * alone, and is reported as flaky if it then passes. A wrong answer is never asked for again.
+ * @throws the signal's reason, once all parts have ended
  */
 export async function runPlan(parts: readonly Part[], context: RunContext): Promise<Outcome> {
+  const { signal } = context;
   const began = performance.now();
   const tests = parts.filter(({ command }) => !command);
   // Tests that never run side by side show their output as it comes.
@@ -39,7 +43,8 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const attempt = async (part: Part): Promise<Outcome> => {
     const started = performance.now();
     const isPrinted = isSerial && !part.command;
-    const run = await runPart(part, { isPrinted });
+    const run = await runPart(part, { isPrinted, signal });
+    if (signal?.aborted) return NOTHING_RUN;
     const outcome = outcomeOf(part, run, context.invocation);
     outcomes.set(part, outcome);
     const now = performance.now();
@@ -63,16 +68,21 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const meter = new LoadMeter();
   const pace = new Pace(parts, navigator.hardwareConcurrency);
   const blocked = await runPool(parts, () => meter.sample(), async (part) => {
-    const hasPassed = (await attempt(part)).failed === 0;
+    const hasPassed = !signal?.aborted && (await attempt(part)).failed === 0;
+    if (signal?.aborted) return false;
     await context.passes.note(part.files, { hasPassed, root: context.roots?.get(part.stack) });
     const revised = pace.revise([...outcomes.keys()], (performance.now() - began) / 1000);
     if (revised !== undefined) print(`At this pace, the run takes ${minutes(revised)} in all.\n`);
     return hasPassed;
   });
+  signal?.throwIfAborted();
   const late = [...outcomes].filter(([, { onlyWaited }]) => onlyWaited);
   if (!isSerial && late.length > 0 && late.length <= RETRIES_MAX) {
     print("\nSomething took too long. Once more, with the machine to itself:\n");
-    for (const [part, first] of late) outcomes.set(part, afterRetry(part.name, first, await attempt(part)));
+    for (const [part, first] of late) {
+      outcomes.set(part, afterRetry(part.name, first, await attempt(part)));
+      signal?.throwIfAborted();
+    }
   }
   const skipped = blocked.length > 0 ? [`${blocked.length} parts, which need a step that failed`] : [];
   return [...outcomes.values(), { ...NOTHING_RUN, skipped }].reduce(sum);

@@ -1,0 +1,47 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { exists } from "../../../scripts/files.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { ROOT } from "../../../scripts/paths.ts";
+import { TempDir } from "../../support/temp_dir.ts";
+
+/** A runner with two steps, of which the first waits for a command as scripts/stack.ts does. */
+function runner(dir: TempDir) {
+  const command = [
+    "sh",
+    "-c",
+    `echo $$ >${dir.at("new")}; mv ${dir.at("new")} ${dir.at("pid")}; exec sleep 120`,
+  ];
+  const stack = `import { inTerminal } from "${ROOT}/scripts/root.ts"; await inTerminal(${
+    JSON.stringify(command)
+  })`;
+  const step = { files: [], duration: { wall: 1, cpu: 1 }, needs: [], isLab: false };
+  const parts = [
+    { ...step, name: "stack", command: ["eval", stack] },
+    { ...step, name: "next", command: ["eval", `Deno.mkdirSync("${dir.at("next")}")`], exclusive: "alone" },
+  ];
+  return `import { Interruption } from "${ROOT}/scripts/test/interruption.ts";
+    import { runPlan } from "${ROOT}/scripts/test/run_plan.ts";
+    const passes = { note() {} };
+    await runPlan(${JSON.stringify(parts)}, { passes, signal: new Interruption().signal });`;
+}
+
+for (const signal of ["SIGTERM", "SIGINT"] as const) {
+  Deno.test(`the runner ends what its parts have started before it ends itself, after a ${signal}`, async () => {
+    await using dir = await TempDir.create();
+    const args = ["eval", runner(dir)];
+    await using child = new Deno.Command(Deno.execPath(), { args, cwd: ROOT, stderr: "piped" }).spawn();
+    const pid = await until(
+      "the command",
+      () => Deno.readTextFile(dir.at("pid")).catch(() => undefined),
+      60_000,
+    );
+
+    child.kill(signal);
+
+    assert.match(await new Response(child.stderr).text(), RegExp(`interrupted by ${signal}`));
+    assert.equal((await child.status).code, 1);
+    assert.equal(await exists(`/proc/${pid.trim()}`), false);
+    assert.equal(await exists(dir.at("next")), false);
+  });
+}
