@@ -2,17 +2,17 @@
 import assert from "node:assert/strict";
 import { print } from "../../scripts/progress.ts";
 import { percentile } from "./support/good_client.ts";
-import { Soak } from "./support/soak.ts";
+import { AbusedHosts } from "./support/abused_hosts.ts";
 import { walkLength } from "../support/walk_length.ts";
 
-const MINUTES = walkLength("VIRTX_TEST_SOAK_MINUTES", 10, 2);
+const MINUTES = walkLength("VIRTX_TEST_ABUSE_MINUTES", 10, 2);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** The memory limit for a daemon during all attacks, however long they last. */
 const PEAK_MIB = 400;
 
 Deno.test("slow clients, half requests, empty frames, hung guests and storage, libvirtd killed and lies end no daemon", async () => {
-  await using soak = await Soak.up(SEED);
-  const { abuse, faults, reads, changes, peakMiB, complaints } = await soak.run(MINUTES * 60_000);
+  await using hosts = await AbusedHosts.up(SEED);
+  const { abuse, faults, reads, changes, peakMiB, complaints } = await hosts.run(MINUTES * 60_000);
   print(
     JSON.stringify(
       {

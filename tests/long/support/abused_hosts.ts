@@ -51,7 +51,7 @@ interface Target {
 }
 
 /** Hosts that are attacked for a while, and good clients that continue to use them. */
-export class Soak implements AsyncDisposable {
+export class AbusedHosts implements AsyncDisposable {
   readonly #random: () => number;
   readonly #faults: Record<string, number> = {};
 
@@ -64,7 +64,7 @@ export class Soak implements AsyncDisposable {
     this.#random = seededRandom(seed);
   }
 
-  static async up(seed: number): Promise<Soak> {
+  static async up(seed: number): Promise<AbusedHosts> {
     await using held = new AsyncDisposableStack();
     // Only insecure mode lets anonymous request bodies, console frames and unsigned gossip reach the code.
     const lab = held.use(await TestLab.up({ hosts: HOSTS + 1, certified: false }));
@@ -80,7 +80,7 @@ export class Soak implements AsyncDisposable {
       for (let v = 1; v <= VICTIMS; v++) victims.push(await create(`victim${v}`));
       targets.push({ host, daemon, storage, pid, healthy: await create("healthy"), victims });
     }
-    return new Soak(lab, targets, seed, held.move());
+    return new AbusedHosts(lab, targets, seed, held.move());
   }
 
   /** Runs for this time, and then checks whether the hosts recover. */
