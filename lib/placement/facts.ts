@@ -68,7 +68,7 @@ export interface PlacementVm extends Resident, Demand {
   readonly refused?: ReadonlyMap<string, MigrationObstacle> | undefined;
   /** A VM that is off needs no new host when its own is lost, and costs nothing to move. */
   readonly isOff?: boolean | undefined;
-  /** A rebalancing leaves it alone, since a migration would interrupt its backup, or other long work on its disks. */
+  /** A rebalancing leaves it alone, since a migration would interrupt long work such as a backup. */
   readonly isBusy?: boolean | undefined;
   /** Why it cannot leave its host at all. */
   readonly bound?: string | undefined;

@@ -3,11 +3,10 @@
  * Backups: full and incremental copies of a VM, their schedules, off-site copies, restores and drills.
  *
  * server/backups.ts takes a backup, by QEMU's dirty bitmaps (guest_backup.ts) or the storage's own snapshots
- * (native_backup.ts). schedule.ts runs the jobs for this host's VMs, check_schedule.ts their verifications and
- * drills, and gaps.ts reports what is late.
- * offsite.ts and targets.ts drive restic, and vault/ pulls backups from another cluster. model/restore/ plans
- * a restore, and server/restores.ts runs it as a create or an update. That is why the store itself,
- * storage/backups/, belongs to the core.
+ * (native_backup.ts). schedule.ts runs the jobs for this host's VMs, check_schedule.ts their verifications
+ * and drills, and gaps.ts reports what is late. offsite.ts and targets.ts drive restic, and vault/ pulls
+ * backups from another cluster. model/restore/ plans a restore, and server/restores.ts runs it as a create or
+ * an update. That is why the store itself, storage/backups/, belongs to the core.
  */
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";

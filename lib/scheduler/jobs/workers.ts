@@ -48,8 +48,8 @@ export class Workers {
 }
 
 /**
- * The VMs on which one scheduler is working, each with the end of that work. It is no mutex: whoever waits has
- * no worker yet, and must not keep others from the VM.
+ * The VMs on which one scheduler is working, each with the end of that work. It is no mutex: whoever waits
+ * has no worker yet, and must not keep others from the VM.
  */
 export type VmsAtWork = Map<string, Promise<void>>;
 

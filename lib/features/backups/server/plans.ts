@@ -22,7 +22,7 @@ export interface PlanStatus extends BackupPlan {
   readonly uploaded?: number | undefined;
   /** 1 if there is a later one. */
   readonly behind?: number | undefined;
-  /** What a backup that is due is doing: it waits for a slot of `maxhosts`, other backups or its VM, or runs. */
+  /** A backup that is due waits for a slot of `maxhosts`, for other backups or for its VM, or it runs. */
   readonly stage?: "slot" | "queue" | "vm" | "running" | undefined;
   /** What its VM is busy with, or what has interrupted its last attempt. */
   readonly obstacle?: MessageLike | undefined;

@@ -122,8 +122,8 @@ const ReplicationSchema = z.object({
   /** As of the last cycle. They are stored, since they matter most when no cycle can run. */
   losses: LossesSchema.optional(),
   /**
-   * For a source: the time of the replica's latest point, for the VM's next host or the next virtxd. It is only
-   * stored when the VM has left its host or the replica is behind, so that regular cycles write nothing.
+   * For a source: the time of the replica's latest point, for the VM's next host or the next virtxd. It is
+   * only stored when the VM has left its host or the replica is behind, so that regular cycles write nothing.
    */
   synced: z.object({ generation: z.int(), taken: z.number() }).optional(),
   /** See Standing. */

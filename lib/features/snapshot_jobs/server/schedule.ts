@@ -190,7 +190,10 @@ export class SnapshotSchedule {
     await this.#refreshDue(plan);
   }
 
-  /** It stops when other work has the VM, rather than wait with its worker. @param upcoming see {@link expired} */
+  /**
+   * It stops when other work has the VM, rather than wait with its worker.
+   * @param upcoming see {@link expired}
+   */
   async #prune(
     { vm, job }: PlanState,
     upcoming?: number,

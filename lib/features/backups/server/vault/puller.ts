@@ -277,7 +277,7 @@ export class Puller {
       if (isWhole) slot.note = { attempted: clock(), pulled: clock(), checked: pull.checked, error: "" };
       return result;
     } catch (error) {
-      // After a restart or a collision the pull stays due. After a user's cancellation, its next time applies.
+      // After a restart or a collision the pull stays due. If a user cancels it, its next time applies.
       const staysDue = this.#site.work.isClosing || !control.signal.aborted && setbackOf(error) === "busy";
       if (isWhole && !staysDue) {
         const failure = control.signal.aborted ? {} : withFields("error", errorDetail(error));
