@@ -41,6 +41,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "libvirt/hypervisor.ts": [1, "the binding"],
   "libvirt/migration/remote.ts": [1, "the binding"],
   "libvirt/mirror_probe.ts": [1, "its work directory"],
+  "libvirt/qemu_log.ts": [1, "the log of a drill that has passed"],
   "storage/nbd/images.ts": [2, "its own sockets"],
   "features/replication/server/source/staging.ts": [2, "its own copies of changes"],
   "features/replication/server/target/arriving_memory.ts": [
