@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { FaultCause } from "../../../../diagnostics/health.ts";
 import { Buffer } from "node:buffer";
 import { errorDetail, isAway, VirtxError } from "../../../../model/error.ts";
 import { joined, type MessageLike, msg, safe } from "../../../../model/message.ts";
@@ -53,11 +54,16 @@ export class Pull {
    * of the source's schedules. 0 for a source of 0.6, whose silence may be a weekly job or a VM that is off.
    */
   checked: number | undefined;
+  /** Whether nothing has cut it short, so that {@link failures} has all that is wrong. */
+  hasFinished = false;
   readonly #site: VaultSite;
   readonly #request: PullRequest;
   /** Why a busy VM was passed over, such as one whose backup a drill is reading. The pull then stays due. */
   #collision: VirtxError | undefined;
-  readonly #failures: MessageLike[] = [];
+  /** What has failed without ending the pull. */
+  readonly failures: FaultCause[] = [];
+  /** The keys that the failures of the busy VMs would have. */
+  readonly skipped: Set<string> = new Set();
   #pulled = 0;
   #pruned = 0;
   /** What all held VMs take. */
@@ -89,8 +95,15 @@ export class Pull {
       }
     }
     this.checked = hasPauses ? began : 0;
-    for (const name of unmatched) this.#failures.push(msg`the source has no backup of "${name}"`);
-    for (const pool of missing) this.#failures.push(msg`the source's host cannot read its pool ${pool}`);
+    for (const name of unmatched) {
+      this.failures.push({ key: `name ${name}`, reason: msg`the source has no backup of "${name}"` });
+    }
+    for (const pool of missing) {
+      this.failures.push({
+        key: `pool ${pool}`,
+        reason: msg`the source's host cannot read its pool ${pool}`,
+      });
+    }
     // The backups of a VM that is not listed may be in a pool that is missing.
     const unlisted = wanted || missing.size > 0 ? [] : [...held].filter(([vm]) => !listed.has(vm));
     for (const [vm, { name }] of unlisted) await this.#forVm(vm, name, () => this.#noteVanished(vm));
@@ -98,7 +111,8 @@ export class Pull {
       control.warn(msg`VM "${name}" is left out: ${safe(OWN_VM)}`);
     }
     await link.sendReceipt(receiptOf(source, held.values()));
-    if (this.#failures.length > 0) throw new VirtxError("conflict", this.#failureText());
+    this.hasFinished = true;
+    if (this.failures.length > 0) throw new VirtxError("conflict", this.#failureText());
     if (this.#collision) throw this.#collision;
     return { pulled: this.#pulled, bytes: link.bytes, pruned: this.#pruned };
   }
@@ -125,9 +139,11 @@ export class Pull {
       await onStorage(msg`VM "${name.slice(0, 64) || vm}"`, work);
     } catch (error) {
       if (!(error instanceof VirtxError) || signal.aborted) throw error;
-      if (error.code === "vm_busy") this.#collision ??= error;
-      else if (isAway(error)) throw error;
-      else this.#failures.push(errorDetail(error));
+      if (error.code === "vm_busy") {
+        this.#collision ??= error;
+        this.skipped.add(`vm ${vm}`);
+      } else if (isAway(error)) throw error;
+      else this.failures.push({ key: `vm ${vm}`, reason: errorDetail(error) });
     } finally {
       await this.#read(vm);
     }
@@ -279,8 +295,11 @@ export class Pull {
   }
 
   #failureText(): MessageLike {
-    const more = this.#failures.length - FAILURES_SHOWN;
-    return joined([...this.#failures.slice(0, FAILURES_SHOWN), ...more > 0 ? [msg`${more} more`] : []], "; ");
+    const more = this.failures.length - FAILURES_SHOWN;
+    return joined([
+      ...this.failures.slice(0, FAILURES_SHOWN).map(({ reason }) => reason),
+      ...more > 0 ? [msg`${more} more`] : [],
+    ], "; ");
   }
 }
 

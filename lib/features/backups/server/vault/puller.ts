@@ -18,6 +18,7 @@ import type { HeldVmList, PullOptions, PullResult, Source, StoredVault } from ".
 import type { CheckRule, Track } from "../plans.ts";
 import { type HeldVm, Holding } from "./holdings.ts";
 import { OWN_VM, Pull } from "./pull.ts";
+import { causesAfter, faultCauses, PullCausesSchema } from "./pull_causes.ts";
 import type { VaultSite } from "./site.ts";
 
 /**
@@ -37,6 +38,7 @@ const NoteSchema = z.object({
   checked: z.number().optional(),
   error: z.string(),
   error_fields: z.any().optional(),
+  causes: PullCausesSchema.optional(),
 }).catch({ attempted: 0, pulled: 0, error: "" });
 export type PullNote = z.infer<typeof NoteSchema>;
 
@@ -280,7 +282,10 @@ export class Puller {
       // After a restart or a collision the pull stays due. If a user cancels it, its next time applies.
       const staysDue = this.#site.work.isClosing || !control.signal.aborted && setbackOf(error) === "busy";
       if (isWhole && !staysDue) {
-        const failure = control.signal.aborted ? {} : withFields("error", errorDetail(error));
+        const failure = control.signal.aborted ? {} : {
+          ...withFields("error", errorDetail(error)),
+          causes: causesAfter(note.causes ?? [], pull, errorDetail(error)),
+        };
         slot.note = { ...note, attempted: clock(), checked: pull?.checked ?? note.checked, ...failure };
       }
       throw error;
@@ -327,6 +332,7 @@ export class Puller {
       clock() - Math.max(arrived, source.added) > 1_000 * source.expect;
     // While nothing arrives, the source's own problem says it all.
     const causes: Partial<Record<VaultProblem, readonly FaultCause[]>> = {
+      vault_pull_failed: faultCauses(note.causes ?? []),
       vault_vm_silent: isSilent ? [] : causesOf(vms, (vm) => this.#stopOf(source, vm, note.checked)),
       vault_backups_suspect: causesOf(vms, ({ alert }) => alert),
     };

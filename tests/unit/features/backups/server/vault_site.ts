@@ -218,6 +218,13 @@ export async function vaultSite(
       await vaults.puller.tick(() => Promise.resolve());
       return health.conditions.map(({ code, reason }) => `${code}: ${reason}`).join("\n");
     },
+    /** The reasons of the causes of all problems. */
+    async causes(): Promise<string[]> {
+      await vaults.puller.tick(() => Promise.resolve());
+      return health.entries.flatMap(({ causes }) =>
+        Array.from(causes.values(), ({ reason }) => String(reason))
+      );
+    },
     tick: () => vaults.puller.tick(track),
     /** Each backup in the vault is intact, and plain qemu-img reads from it what the source's guest had. */
     async requireExact(): Promise<void> {

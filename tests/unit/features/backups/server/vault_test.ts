@@ -306,3 +306,23 @@ Deno.test("a pulled backup becomes its VM only once the original is declared off
     );
   }
 });
+
+Deno.test("a lost source is a cause of its own while one of its pools stays unreadable", async () => {
+  await using site = await vaultSite();
+  await site.backUp({ written: range(0, 2) });
+  const pool = "the source's host cannot read its pool /vms/ds/far";
+  const causesWith = async (isLost: boolean) => {
+    site.hooks.lies.catalog = async (after) => {
+      if (isLost) throw new VirtxError("unreachable", "cut off");
+      return { ...await site.honest.catalog(after), missing: ["/vms/ds/far"] };
+    };
+    await assert.rejects(site.pull());
+    return await site.causes();
+  };
+  assert.deepEqual(await causesWith(false), [pool]);
+  assert.deepEqual(await causesWith(true), ["cut off", pool]);
+  assert.deepEqual(await causesWith(false), [pool]);
+  site.hooks.lies = {};
+  await site.pull();
+  assert.deepEqual(await site.causes(), []);
+});
