@@ -236,7 +236,12 @@ Deno.test("of two administrators who have read an object, only one changes it", 
     },
   };
   const served = Object.keys(openapi.paths).flatMap((path) => /^\/objects\/([\w-]+)$/.exec(path)?.[1] ?? []);
-  assert.deepEqual(served.filter((kind) => !(kind in cases)), [VOLUME_POOLS.name], "each kind needs a case");
+  // Nobody writes the mutes as a whole: a request only adds or removes those of its own problems.
+  assert.deepEqual(
+    served.filter((kind) => !(kind in cases)),
+    [VOLUME_POOLS.name, "mutes"],
+    "each kind needs a case",
+  );
   assert.notEqual((await must("GET", `/objects/host-settings/${host}`)).etag, "", "before its first change");
 
   for (const [kind, { path, read = path, version, remove = path }] of Object.entries(cases)) {
