@@ -3,6 +3,7 @@ import { type ComponentChildren, createContext, type FunctionComponent, type JSX
 import { useContext, useLayoutEffect, useState } from "preact/hooks";
 import type { RemedySubject } from "../../model/remedies/suggestions.ts";
 import type { MessageLike } from "../../model/message.ts";
+import { withLocalTimes } from "./local_times.ts";
 
 export interface AdviceProps {
   /** A message of the server. */
@@ -31,15 +32,16 @@ export function Advice(props: AdviceProps): JSX.Element {
   useLayoutEffect(() => {
     if (!Loaded && mayAdvise(all)) load?.().then((view) => setLoaded(() => view), () => {});
   }, [all]);
-  return Loaded ? <Loaded {...props} /> : <>{props.part !== "button" && text}</>;
+  return Loaded ? <Loaded {...props} /> : <>{props.part !== "button" && withLocalTimes(text)}</>;
 }
 
 /** Shows the texts among some children as {@link Advice}. */
 export function advised(children: ComponentChildren): ComponentChildren {
   if (Array.isArray(children)) return children.map(advised);
-  return typeof children === "string" && mayAdvise(children) ? <Advice text={children} /> : children;
+  if (typeof children !== "string") return children;
+  return mayAdvise(children) ? <Advice text={children} /> : withLocalTimes(children);
 }
 
 function mayAdvise(text: string): boolean {
-  return /[Vv]irtx |--/.test(text);
+  return /[Vv]irtxd? |--/.test(text);
 }

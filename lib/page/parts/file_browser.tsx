@@ -23,6 +23,8 @@ interface FileSource {
   readonly vmName: string;
   readonly kind: "backup" | "snapshot";
   readonly name: string;
+  /** When a backup was made. Its name is only that time, in UTC. */
+  readonly taken?: number;
 }
 
 /** A directory of the guest. Its path ends with a slash, so that no file is taken for one. */
@@ -37,7 +39,7 @@ export function browseFiles(source: FileSource): void {
   showDialog(() => <FileBrowser {...source} />);
 }
 
-function FileBrowser({ uuid, vmName, kind, name }: FileSource): JSX.Element {
+function FileBrowser({ uuid, vmName, kind, name, taken }: FileSource): JSX.Element {
   const routes = GUEST_FILE_ROUTES[kind];
   const [place, setPlace] = useState<Place>({ path: "/", filesystem: "" });
   const [typed, setTyped] = useState(place);
@@ -84,7 +86,10 @@ function FileBrowser({ uuid, vmName, kind, name }: FileSource): JSX.Element {
       </a>
     );
   return (
-    <Dialog title={`Files of ${vmName} in ${kind} ${name}`} kind="report wide">
+    <Dialog
+      title={`Files of ${vmName} in ${taken ? `the backup of ${dateText(taken)}` : `${kind} ${name}`}`}
+      kind="report wide"
+    >
       <div class="stack">
         <Form submit={() => open(typed.path, typed.filesystem.trim())}>
           <Field label="Directory" value={typed.path} set={(path) => setTyped({ ...typed, path })} />

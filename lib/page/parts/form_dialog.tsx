@@ -23,6 +23,7 @@ import { advised } from "./advice.tsx";
 import { isLasting } from "../live/refusals.ts";
 import { hasCode, type SuggestedFlag } from "../../model/message_codes.ts";
 import { recalled } from "../live/recalled.ts";
+import { fieldWords, furtherIssues, withFieldWords } from "./issue_texts.ts";
 
 /** The pause in typing before a dry run. An administrator's dry runs are audited. */
 const PAUSE_MS = 700;
@@ -60,6 +61,8 @@ export interface FormProps<V extends Values, Result> extends Parent {
   readonly isLoading?: boolean | undefined;
   /** For dry runs that are slow, or would contact a half-typed address. */
   readonly skipsDryRun?: boolean;
+  /** Set if the warnings of its dry run have all that VMs lose, so that the effects need not repeat it. */
+  readonly warnsOfLosses?: boolean;
   /** Called after success, also if the dialog was closed meanwhile. */
   readonly after?: (sent: Sent<Result>, values: V) => void;
 }
@@ -195,7 +198,9 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
             )}
           </div>
         )}
-        <Effects effects={verdict?.effects} />
+        <Effects
+          effects={verdict?.effects?.filter(({ change }) => !props.warnsOfLosses || change === "gains")}
+        />
         {verdict?.warnings?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
         {error !== undefined && !isAtFields && <Note tone="bad">{explained(error)}</Note>}
         {override && (isOverridden || hasCode(recalled(messageOf(error)), override.flag)) && (
@@ -275,10 +280,9 @@ export function explained(error: unknown): string {
   if (error instanceof ApiError && error.status === 412) {
     return "Someone else has changed this meanwhile. Close the form and open it again.";
   }
-  const untold = error.issues.filter(({ message }) => !error.message.includes(message));
-  return capitalised(
-    [error.message, ...untold.map(({ field, message }) => `${field} ${message}`)].join("; "),
-  );
+  const further = furtherIssues(error.message, error.issues)
+    .map(({ field, message }) => `${fieldWords(field)} ${message}`);
+  return capitalised([withFieldWords(error.message, error.issues), ...further].join("; "));
 }
 
 function progressWords(progress: Operation | string): string {

@@ -23,8 +23,9 @@ import { take } from "../parts/list.tsx";
 import { closeDialog, showDialog } from "../parts/overlays.tsx";
 import type { RemedyControl } from "../parts/remedy_control.ts";
 import { CORE_CONTROLS } from "./controls.ts";
-import { withFieldLabels } from "./flag_labels.ts";
+import { labelOfFlag, withFieldLabels } from "./flag_labels.ts";
 import { useLeaseCheck } from "../live/leases.ts";
+import { withLocalTimes } from "../parts/local_times.ts";
 
 /** A command of a message, and what stands for it. */
 interface Step {
@@ -34,6 +35,10 @@ interface Step {
 
 /** Flags, placeholders, and values that a label implies. */
 const UNINFORMATIVE = /^(-|<|[A-Z/]+$|(yes|no|off)$)/;
+
+/** The commands that have no control, because they need a root shell on a host. */
+const ROOT_COMMAND =
+  /\b(virtx cluster (?:backup FILE|secure(?: --[a-z-]+)*)|virtxd (?:doctor|init(?: --[a-z-]+| FILE)*))/;
 
 /** Actions that mend nothing. */
 const ONLY_SHOWS = / (get|list|status)$/;
@@ -71,7 +76,7 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
     const adviceAt = part === "sentence" && first && usable.includes(first) && cluster.isLive
       ? text.lastIndexOf("; ", first.suggestion.index)
       : -1;
-    if (adviceAt > 0) return <>{withFieldLabels(text.slice(0, adviceAt))}</>;
+    if (adviceAt > 0) return <>{readable(text.slice(0, adviceAt))}</>;
     const parts: ComponentChildren[] = [];
     let end = 0;
     for (const step of steps) {
@@ -81,14 +86,20 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
       // A line could break between a parenthesis and its button.
       const isEnclosed = before.endsWith(" (") && text[end] === ")";
       parts.push(
-        withFieldLabels(isEnclosed ? `${before.slice(0, -2)}: ` : before),
+        readable(isEnclosed ? `${before.slice(0, -2)}: ` : before),
         <Control {...step} siteMap={siteMap} part={part} />,
         valuesOf(step),
       );
       if (isEnclosed) end++;
     }
-    return <>{parts}{withFieldLabels(text.slice(end))}</>;
+    return <>{parts}{readable(text.slice(end))}</>;
   };
+}
+
+/** A part of a message without commands, in the web UI's words. What root has to type stands out as code. */
+function readable(text: string): ComponentChildren {
+  return withLocalTimes(withFieldLabels(text)).split(ROOT_COMMAND)
+    .map((piece, at) => at % 2 === 0 ? piece : <code key={at}>{piece}</code>);
 }
 
 /** The page capitalises the first word of a message, which may be that of a command. */
@@ -126,9 +137,12 @@ function identified({ suggestion, control }: Step): Suggestion {
 
 /** What the user will have to enter, or to look for. */
 function valuesOf({ suggestion: { words, operand }, control }: Step): string {
-  const values = words.filter((word) =>
-    !UNINFORMATIVE.test(word) && !isUuid(word) && !(control.needs && word === operand)
-  );
+  const values = words.flatMap((word, at) => {
+    if (UNINFORMATIVE.test(word) || isUuid(word) || control.needs && word === operand) return [];
+    // A bare number says nothing.
+    const label = /^\d+$/.test(word) && labelOfFlag(words[at - 1] ?? "");
+    return label ? `${label} ${word}` : word;
+  });
   return values.length > 0 ? ` (${values.join(", ")})` : "";
 }
 

@@ -66,6 +66,7 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--trust-file", "Host key"],
   ["--user", "Access key ID", /S3/],
   ["--user", "User"],
+  ["--vlan", "VLAN"],
   ["--vm", "VM in the appliance"],
 ];
 
@@ -88,8 +89,12 @@ const REWORDINGS: readonly (readonly [advice: RegExp, replacement: string])[] = 
 /** The flags of these programs are for root on a host. */
 export const HOST_COMMAND =
   /\b(virsh|virtxd (init|install|join)|systemctl|journalctl|firewall-cmd|usermod|groupadd)\b[^;()]*/;
-const FLAG = /(?<![^\s(])(?:pass )?(?:--class home|--[a-z][a-z-]*)/;
+const FLAG = /(?<![^\s(])(?:pass )?(?:--class home|--[a-z][a-z-]*)(?: [A-Z]{2,}\b)?/;
 const COMMAND_OR_FLAG = new RegExp(`${HOST_COMMAND.source}|\\bvirtx [^;()]*|${FLAG.source}`, "g");
+
+export function labelOfFlag(flag: string): string | undefined {
+  return FLAG_LABELS.find(([name, , pattern]) => name === flag && pattern === undefined)?.[1];
+}
 
 /** A text with the labels of fields in place of flags. */
 export function withFieldLabels(message: string): string {
@@ -97,11 +102,12 @@ export function withFieldLabels(message: string): string {
   const isQuoted = quotedIn(text);
   return text.replace(COMMAND_OR_FLAG, (found, _program, _verb, index) => {
     if (isQuoted(index, found.length)) return found;
-    const flag = found.replace(/^pass /, "");
+    // The field stands for the placeholder too.
+    const flag = found.replace(/^pass | [A-Z]+$/g, "");
     const [, label] = FLAG_LABELS.find(([name, , pattern]) =>
       name === flag && (pattern?.test(text) ?? true)
     ) ?? [];
-    return label === undefined ? found : `${flag === found ? "" : "use "}“${label}”`;
+    return label === undefined ? found : `${found.startsWith("pass") ? "use " : ""}“${label}”`;
   });
 }
 

@@ -18,8 +18,8 @@ const REFRESH_MS = 30_000;
 const CLUSTER_BACKUP: FirstStep = {
   title: "Save the cluster's keys",
   text:
-    "The keys never reach a browser. Run virtx cluster backup FILE as root on a CA holder (see virtx ca status), " +
-    "and keep the file outside the cluster.",
+    "The keys never reach a browser, so root saves them on a host that holds them (see virtx ca status). " +
+    "Keep the file on another machine.",
   link: ["Read how", "/manual/cluster/disaster-recovery"],
   isDone: async (signal) => (await ask("GET /cluster/ca", { signal })).backup !== undefined,
 };

@@ -27,6 +27,7 @@ import { CapacityCard } from "./capacity.tsx";
 import { Charts } from "./lazy_charts.tsx";
 import { networkTitle, useNetworks } from "../parts/network_choices.ts";
 import { cpusOf, HostTable, MemoryMeter, useLoads } from "./host_table.tsx";
+import { advised } from "../parts/advice.tsx";
 
 const VMS_MAX = 8;
 
@@ -104,7 +105,7 @@ export function HostScreen(
       )}
       {host.conditions.map(({ part, reason, since }) => (
         <Note key={part} tone="bad">
-          {capitalised(reason)}. This began <Ago time={since} />.
+          {advised(capitalised(reason))}. This began <Ago time={since} />.
         </Note>
       ))}
       {settings?.maintenance && <MaintenanceNote host={host} status={status} />}

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { elapsed } from "../../cli/output/human.ts";
 import { effectSentences } from "../../model/effect.ts";
 import { CANCELLABLE, isAboutVm, objectsText } from "../../model/operation.ts";
-import { messageAt } from "../../model/message.ts";
+import { messageAt, type MessageLike } from "../../model/message.ts";
 import { messageOf, request } from "../live/api.ts";
 import { parameter, setParameter } from "../live/location.ts";
 import type { Operation } from "../live/messages.ts";
@@ -17,6 +17,7 @@ import { operationTitle } from "../parts/operation_title.ts";
 import { capitalised, HostLink, OperationState, targetText } from "../parts/states.tsx";
 import { UserName } from "../parts/user_name.tsx";
 import { Advice } from "../parts/advice.tsx";
+import { fieldWords, furtherIssues, withFieldWords } from "../parts/issue_texts.ts";
 
 const STATES = ["", "running", "failed", "completed"];
 /** How many are shown at first, and how many more by each click. */
@@ -115,11 +116,7 @@ function Row({ operation }: { readonly operation: Operation }) {
     (CANCELLABLE.includes(op) || progress !== undefined) && (!user?.scope || by === user.name);
   const cancel = () =>
     void request("DELETE /operations/{uuid}", { uuid: id }).catch((error) => tell("bad", messageOf(error)));
-  const remark = error
-    ? messageAt(error, "detail")
-    : warning
-    ? messageAt(operation, "warning")
-    : progress?.waitsfor;
+  const remark = error ? failureOf(error) : warning ? messageAt(operation, "warning") : progress?.waitsfor;
   return (
     <tr>
       <th scope="row">
@@ -133,9 +130,9 @@ function Row({ operation }: { readonly operation: Operation }) {
         {effectSentences(operation.effects ?? []).map((text) => (
           <p key={text} class="hint">{capitalised(text)}</p>
         ))}
-        {error?.errors?.map((issue) => (
+        {furtherIssues(error?.detail ?? "", error?.errors).map((issue) => (
           <p key={issue.field} class="problem">
-            {issue.field} <Advice text={messageAt(issue, "message")} />
+            {capitalised(fieldWords(issue.field))} <Advice text={messageAt(issue, "message")} />
           </p>
         ))}
       </th>
@@ -158,4 +155,10 @@ function Row({ operation }: { readonly operation: Operation }) {
       </td>
     </tr>
   );
+}
+
+/** A reworded message finds its commands again by those of its issues. */
+function failureOf(error: NonNullable<Operation["error"]>): MessageLike {
+  const reworded = withFieldWords(error.detail, error.errors);
+  return reworded === error.detail ? messageAt(error, "detail") : reworded;
 }

@@ -8,7 +8,9 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { vmWords } from "../parts/command_line.tsx";
-import { showForm } from "../parts/form_dialog.tsx";
+import { FormDialog } from "../parts/form_dialog.tsx";
+import { useFateOfFiles } from "../live/trash_hours.ts";
+import { showDialog } from "../parts/overlays.tsx";
 
 /** Offers Microsoft's CAs of 2023 to a VM that lacks them. */
 export function SecureBootNote({ vm }: { readonly vm: VmRow }): JSX.Element | null {
@@ -25,18 +27,27 @@ export function SecureBootNote({ vm }: { readonly vm: VmRow }): JSX.Element | nu
 }
 
 export function enrollCas(vm: VmRow, missing: readonly string[]): void {
-  showForm({
-    title: `Enroll the CAs in ${vm.name}?`,
-    action: "Enroll",
-    plan: () => ({
-      call: call("POST /vms/{uuid}/secure-boot/enroll", { uuid: vm.uuid }),
-      words: ["vm", "secure-boot", "enroll", ...vmWords([vm])],
-      effects: [
-        `It will trust ${missing.join(", ")}.`,
-        `${BITLOCKER_WARNING}.`,
-        "Its old UEFI variables go to the trash, if that is enabled.",
-      ],
-      done: "The CAs were enrolled.",
-    }),
-  });
+  showDialog(() => <EnrollForm vm={vm} missing={missing} />);
+}
+
+function EnrollForm(
+  { vm, missing }: { readonly vm: VmRow; readonly missing: readonly string[] },
+): JSX.Element {
+  const fate = useFateOfFiles(vm.host);
+  return (
+    <FormDialog
+      title={`Enroll the CAs in ${vm.name}?`}
+      action="Enroll"
+      plan={() => ({
+        call: call("POST /vms/{uuid}/secure-boot/enroll", { uuid: vm.uuid }),
+        words: ["vm", "secure-boot", "enroll", ...vmWords([vm])],
+        effects: [
+          `It will trust ${missing.join(", ")}.`,
+          `${BITLOCKER_WARNING}.`,
+          `Its old UEFI variables ${fate}.`,
+        ],
+        done: "The CAs were enrolled.",
+      })}
+    />
+  );
 }

@@ -21,6 +21,7 @@ import { showDialog } from "../parts/overlays.tsx";
 import { FileField } from "../parts/file_field.tsx";
 import { growDisk } from "./grow_disk.tsx";
 import { bootFromCd } from "../actions/cd_forms.ts";
+import { useFateOfFiles } from "../live/trash_hours.ts";
 
 interface Props {
   readonly vm: VmRow;
@@ -123,6 +124,7 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
   const pools = usePoolChoices(vm.host, "copy").filter(([pool]) => pathIn(pool) !== disk.path);
   const options: Choices = [["", pools.length > 0 ? "Choose a pool" : "No other pool"], ...pools];
   const isOwn = ownsStorage(disk) && !disk.readonly;
+  const fate = useFateOfFiles(vm.host);
   const losesSnapshots = (pool: string): boolean =>
     pool !== "" && [disk.path, pathIn(pool)].some((path) => !diskRef(path).inFilePool);
   return (
@@ -151,7 +153,7 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
             ? "The old file stays."
             : supports(disk.path, "destroy")
             ? "The old volume is deleted permanently."
-            : "The old file is deleted, into the trash if that is enabled.",
+            : `Its old files ${fate}.`,
         ],
         done: `The disk was moved to ${pool}.`,
       })}

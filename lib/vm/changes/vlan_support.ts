@@ -15,5 +15,6 @@ export function vlanProblem(net: Net, vlanid: number, context: DomainContext): M
     hasFeature("libvirt_bridge_vlans", context.libvirtVersion) || context.bridgeKind?.(net.name) !== "linux"
   ) return undefined;
   return msg`a VLAN on the Linux bridge "${net.name}" needs libvirt 11 or Open vSwitch. A managed network
-    needs neither: [virtx network create NAME --vlan ${vlan || "ID"} --uplink DEVICE], then --net NAME`;
+    needs neither: run [virtx network create NAME --vlan ${vlan || "ID"} --uplink DEVICE], and connect the NIC
+    to it with --net NAME`;
 }

@@ -25,6 +25,7 @@ import { counted, nameList } from "../../../cli/output/human.ts";
 import { capitalised } from "../../../page/parts/states.tsx";
 import { originalWarning } from "../model/vault.ts";
 import { useState } from "preact/hooks";
+import { useFateOfFiles } from "../../../page/live/trash_hours.ts";
 
 export function vmNameOf({ vm, vmdef }: Backup): string {
   return cluster.vms.get(vm)?.name ?? vmdef.name;
@@ -69,6 +70,7 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
   const uncertain = uncertainDisks(def, backup);
   const mapping = useNetworkMapping(def, cluster.vms.get(backup.vm)?.host);
   const [wasRunning] = useState(() => !isOff(backup.vm));
+  const fate = useFateOfFiles(cluster.vms.get(backup.vm)?.host);
   return (
     <FormDialog<Values, unknown>
       title={`Restore ${def.name} in place?`}
@@ -125,7 +127,7 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
           effects: [
             `Its disks go back to ${timeOf(backup)}. ${restart ? "It is restarted" : "It must be off"}.`,
             backup.pulled && `${capitalised(originalWarning(backup.pulled.source))}.`,
-            "The replaced disks are deleted, into the trash if that is enabled. " +
+            `The replaced disks ${fate}. ` +
             (nets ? "Its CPUs and memory stay." : "Its CPUs, memory and NICs stay."),
             ...how.effects,
           ],

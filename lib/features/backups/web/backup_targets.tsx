@@ -177,7 +177,7 @@ function OffsiteBackups({ name: target, appendonly, url }: BackupTarget): JSX.El
             ],
             done: "The backups were adopted.",
           }),
-          confirmed("Delete", `backup ${backup.name} of ${backup.vmname}`, {
+          confirmed("Delete", `the backup of ${backup.vmname} from ${dateText(backup.taken)}`, {
             may: asof === undefined && !appendonly && backup.own !== false && "admin",
             confirmWith: backup.vmname,
             skipsDryRun: true,

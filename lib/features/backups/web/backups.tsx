@@ -86,7 +86,13 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
         may: mayBrowse,
         isMinor: true,
         run: () =>
-          browseFiles({ uuid: backup.vm, vmName: vmNameOf(backup), kind: "backup", name: backup.name }),
+          browseFiles({
+            uuid: backup.vm,
+            vmName: vmNameOf(backup),
+            kind: "backup",
+            name: backup.name,
+            taken: backup.taken,
+          }),
       },
       {
         label: backup.protected ? "Edit protection" : "Keep",

@@ -106,7 +106,7 @@ function HeldVms({ name, source }: Vault): JSX.Element {
             held.taken ? dateText(held.taken) : "None",
             <>
               {acceptable(held) && <span class="problem">{capitalised(acceptable(held))}.</span>}
-              {capitalised(notesOf(held.overdue ? { ...held, note: "" } : held))}
+              {advised(capitalised(notesOf(held.overdue ? { ...held, note: "" } : held)))}
             </>,
           )],
         !!source &&

@@ -11,6 +11,7 @@ import { showDialog } from "../../../page/parts/overlays.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { isPlainTemplate, mountedDatastores, settingsText, sizeText } from "../client/plans.ts";
 import { TargetsDialog } from "./targets_dialog.tsx";
+import { advised } from "../../../page/parts/advice.tsx";
 
 export function showSourceForm(servers: readonly string[], next: (survey: ImportSurvey) => void): void {
   showForm({
@@ -118,7 +119,7 @@ export function VmSelection({ survey, records, close }: SelectionProps): JSX.Ele
         in the order in which they should move. To override an obstacle, or to edit the settings of single
         VMs, write <a href="/manual/vms/move-in#the-plan">a plan file</a>.
       </p>
-      {survey.warnings?.map((warning) => <p key={warning}>{capitalised(warning)}.</p>)}
+      {survey.warnings?.map((warning) => <p key={warning}>{advised(capitalised(warning))}.</p>)}
     </List>
   );
 }

@@ -18,6 +18,7 @@ import { DurationField, RateField } from "../../../page/widgets/units.tsx";
 import { SelectorField, VmField, VmsField } from "../../../page/widgets/vms.tsx";
 import { intervalText, mapPairs, parseMap, parseVerify, verifyText } from "../client/replicas.ts";
 import { DEFAULT_SETTINGS, START_ALONE_RISK } from "../model/settings.ts";
+import { isOff } from "../../../page/actions/definitions.ts";
 
 const NETWORKS = {
   key: "networks",
@@ -214,13 +215,16 @@ export function switchOver({ uuid, name, remote }: Replica): void {
   showForm({
     title: `Switch ${name} over to ${remote}?`,
     action: "Switch over",
+    warnsOfLosses: true,
     initial: { stop: "", weaker: false, final: false },
-    fields: () => [STOP, WEAKER, FINAL],
+    fields: () => [!isOff(uuid) && STOP, WEAKER, FINAL],
     plan: (values) => ({
       call: call("POST /vms/{uuid}/switchover", { uuid, body: switchoverBody(values) }),
       words: ["vm", "switchover", name, ...switchoverFlags(values)],
       effects: [
-        values.stop === "suspend"
+        isOff(uuid)
+          ? `${name} moves to ${remote} with all that is on its disks, and stays off.`
+          : values.stop === "suspend"
           ? `${name} is paused while its memory is sent, and goes on at ${remote}.`
           : `${name} ${stopText(values.stop)} here, and starts at ${remote} with all that is on its disks.`,
         values.final ? FINAL_EFFECT : "This cluster keeps its replica from then on.",

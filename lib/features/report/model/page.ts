@@ -15,23 +15,23 @@ tr { break-inside: avoid }
 `;
 
 /** One file without scripts or links, which any browser prints. */
-export function reportPage(report: Report): string {
+export function reportPage(report: Report, timeText: (time: number) => string = utcText): string {
   const { time, hosts, vms, logins, loginRules, notes } = report;
   const vmRows = vms.map(({ name, newest, immutable, drill }) => [
     name,
-    copyText(newest, utcText),
-    copyText(immutable, utcText),
-    drillText(drill, utcText),
+    copyText(newest, timeText),
+    copyText(immutable, timeText),
+    drillText(drill, timeText),
   ]);
   const loginRows = logins.map((
     login,
   ) => [loginText(login), login.role, login.scope, login.browser, login.secondFactor]);
   return [
     '<!doctype html><html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width">',
-    tag("title", `Recovery report, ${utcText(time)}`),
+    tag("title", `Recovery report, ${timeText(time)}`),
     `<style>${STYLE}</style><main>`,
     tag("h1", "Recovery report"),
-    tag("p", `${utcText(time)}. ${hosts.length === 1 ? "Host" : "Hosts"}: ${hosts.join(", ")}.`),
+    tag("p", `${timeText(time)}. ${hosts.length === 1 ? "Host" : "Hosts"}: ${hosts.join(", ")}.`),
     `<p>${tag("strong", summaryText(report))}</p>`,
     tag("h2", "What would survive"),
     tag("p", IMMUTABLE_MEANING),

@@ -22,11 +22,13 @@ import {
   loginText,
   summaryText,
 } from "../model/texts.ts";
+import { withLocalTimes } from "../../../page/parts/local_times.ts";
 
 export function ReportScreen(): JSX.Element {
   const { value: report, error } = useAnswer("report", readReport);
   const save = (): void =>
-    report && download("recovery-report.html", new Blob([reportPage(report)], { type: "text/html" }));
+    report &&
+    download("recovery-report.html", new Blob([reportPage(report, zonedText)], { type: "text/html" }));
   return (
     <>
       <List
@@ -45,7 +47,9 @@ export function ReportScreen(): JSX.Element {
         actions={[{ label: "Download to print", may: report !== undefined, run: save }]}
       >
         {report && <p>{summaryText(report)}</p>}
-        {[IMMUTABLE_MEANING, ...report?.notes ?? []].map((note) => <p key={note} class="hint">{note}</p>)}
+        {[IMMUTABLE_MEANING, ...report?.notes ?? []].map((note) => (
+          <p key={note} class="hint">{withLocalTimes(note)}</p>
+        ))}
       </List>
       <List
         title="Logins without a second factor"
@@ -87,7 +91,15 @@ async function readReport(signal: AbortSignal): Promise<Report> {
 
 /** A badge takes only the first word, since the rest may name disks. */
 function cellOf({ status }: Finding<unknown>, text: string): JSX.Element | string {
-  if (status === "found") return capitalised(text);
+  if (status === "found") return capitalised(withLocalTimes(text));
   const [, word = text, rest = ""] = /^(\w+)[:;] (.*)$/s.exec(text) ?? [];
-  return twoLines(<Badge tone={status === "none" ? "warn" : "off"} text={word} />, capitalised(rest));
+  return twoLines(
+    <Badge tone={status === "none" ? "warn" : "off"} text={word} />,
+    capitalised(withLocalTimes(rest)),
+  );
+}
+
+/** The file may be read in another time zone, so it names the browser's. */
+function zonedText(time: number): string {
+  return `${dateText(time)} (${Intl.DateTimeFormat().resolvedOptions().timeZone})`;
 }
