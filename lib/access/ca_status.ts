@@ -10,6 +10,7 @@ import { byName } from "../std/by_name.ts";
 import { dayOf } from "../std/clock.ts";
 import { listed } from "../std/listed.ts";
 import type { CaStatus } from "../wire/ca.ts";
+import { hasOtherHosts, remedyInCluster } from "../model/remedies/problem_remedies.ts";
 
 /** How long before the CA expires that becomes a problem. */
 const EXPIRING_MS = 180 * 86_400_000;
@@ -49,7 +50,7 @@ export function caStatus(view: CaView): CaStatus {
   };
   const problems = [...problemsOf(status, view)].map(([code, reason]) => {
     const [severity, , remedy] = PROBLEM_CODES[code];
-    return { code, severity, reason, remedy: remedy.text };
+    return { code, severity, reason, remedy: remedyInCluster(code, remedy, hasOtherHosts(cluster)).text };
   });
   return { ...status, problems };
 }

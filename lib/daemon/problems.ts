@@ -15,6 +15,7 @@ import type { LocalHost } from "./local_host.ts";
 import type { SharedStorage } from "./shared_storage.ts";
 import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
+import { hasOtherHosts } from "../model/remedies/problem_remedies.ts";
 
 const ANNOUNCE_MS = 1_000, ANSWER_MS = 3_000;
 const ANSWER_MAX_BYTES = 64 * 1024 * 1024;
@@ -39,7 +40,13 @@ export function openProblems(
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement,
 ): Problems {
   const { hostUuid: self, hypervisor, inventory, cluster, peers, operations } = parts;
-  const own = new LocalProblems({ self, health, clock, timers });
+  const own = new LocalProblems({
+    self,
+    health,
+    hasOtherHosts: () => hasOtherHosts(inventory),
+    clock,
+    timers,
+  });
   for (const operation of operations.list({ limit: Infinity }).reverse()) own.note(operation);
   held.use(operations.watch((operation) => own.note(operation)));
   const local = () => own.read();

@@ -2,7 +2,7 @@
 import { learnMachine } from "../host/machine.ts";
 import type { Defaults } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
-import { isBelow } from "../model/paths.ts";
+import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
 import { errnoCode } from "../posix/errno.ts";
 import { MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { RemoteFiles } from "../posix/remote_files.ts";
@@ -33,6 +33,7 @@ import { openRecordSeals, type RecordSeals } from "./record_seals.ts";
 import { Recovery } from "./recovery.ts";
 import type { StartContext } from "./start_context.ts";
 import { step } from "./start_failure.ts";
+import { hasOtherHosts } from "../model/remedies/problem_remedies.ts";
 
 /** A full path, because the executable is allowed to run nothing else. */
 const QEMU_IMG = "/usr/bin/qemu-img";
@@ -166,11 +167,14 @@ export async function openStorage(
       fault: () => mount.fault,
       leaseTimeoutS: () => leases.member?.timing.ioTimeoutS,
       gfs2StallS: configuredGfs2StallS,
+      trashedMiB: (pool) => storage.trash.mibIn(pool),
+      hostAmongOthers: () => hasOtherHosts(inventory) ? { name, uuid: hostUuid } : undefined,
       clock,
       health,
       log,
     }),
   );
+  host.monitor.locatePools((file) => isBelow(file, IMAGES_ROOT) ? poolWatch.placeOf(file) : undefined);
   const stackLocks = new StackLocks(tree);
   return {
     files,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../diagnostics/health.ts";
-import { msg } from "../model/message.ts";
+import { mention, msg } from "../model/message.ts";
 import { canUseKvm } from "../domain_xml/acceleration.ts";
 import { Firmware } from "../model/enums.ts";
 import type { Libc } from "../posix/libc.ts";
@@ -33,15 +33,18 @@ export function reportEmulation(
   hostName: string,
 ): void {
   const context = monitor.context(Firmware.bios);
-  const names = [...monitor.domains()].filter(({ xml }) => canUseKvm(xml, context))
-    .map(({ summary }) => `VM "${summary.name}"`);
+  const emulated = [...monitor.domains()].filter(({ xml }) => canUseKvm(xml, context));
+  const [first] = emulated;
+  const names = emulated.map(({ summary }) => `VM "${summary.name}"`);
   if (lacksKvm(monitor, setting)) {
     const reason = msg`${hostName} has no KVM, so its VMs are emulated, which is very slow`;
     health.report(CAUSE, { code: "kvm_unavailable", reason });
-  } else if (names.length > 0) {
+  } else if (first !== undefined) {
+    const vm = mention.vm(first.summary.name, first.uuid);
     health.report(CAUSE, {
       code: "vm_emulated",
       reason: msg`${hostName} has KVM, but emulates ${listed(names)}`,
+      remedy: msg`Run [virtx vm modernize ${vm}], then stop and start VM "${vm}"`,
       causes: names.map((name) => ({ key: name, reason: msg`${hostName} has KVM, but emulates ${name}` })),
     });
   } else health.clear(CAUSE);

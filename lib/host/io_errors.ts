@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
-import { msg, safe } from "../model/message.ts";
+import { mention, type Message, msg, safe } from "../model/message.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { DiskError } from "../libvirt/bindings/domain.ts";
@@ -8,6 +8,7 @@ import { inBackground } from "../std/background.ts";
 import type { Clock } from "../std/clock.ts";
 import { listed } from "../std/listed.ts";
 import type { PauseTimes } from "./pause_times.ts";
+import { contentsCommand, type PoolPlace } from "../model/storage/full_pool.ts";
 
 /** The condition's name in {@link Health}. */
 const CAUSE = "io errors";
@@ -34,6 +35,8 @@ export interface IoErrorsOptions {
   readonly health: Health;
   /** The disks of a guest that have failed, by path. */
   readonly failed: (uuid: string) => Promise<readonly DiskError[]>;
+  /** The pool of a disk, if it is a file in one. */
+  readonly poolOf?: (path: string) => PoolPlace | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -132,6 +135,7 @@ export class IoErrors {
       ).join("; ");
       const now = this.#paused.get(uuid);
       if (now !== undefined) this.#paused.set(uuid, { ...now, why, disks: errors });
+      this.#report();
       return why;
     } catch (error) {
       logFailure(log, "debug", "cannot learn which disk has failed", error, { vm: uuid });
@@ -139,6 +143,18 @@ export class IoErrors {
     } finally {
       if (this.#paused.get(uuid)?.why === UNTOLD) this.#unexplained.add(uuid);
     }
+  }
+
+  /** The problem is the host's, so its remedy has to name the pool that is full, or else a VM. */
+  #remedy(): Message {
+    const pauses = [...this.#paused];
+    const full = pauses.flatMap(([, { disks = [] }]) => disks).find(({ isFull }) => isFull)?.disk;
+    const pool = full === undefined ? undefined : this.#o.poolOf?.(full);
+    if (pool) {
+      return msg`Free space in pool ${pool.path}; see ${contentsCommand(pool)} for what takes the most space`;
+    }
+    const [uuid = "", { name = "" } = {}] = pauses[0] ?? [];
+    return msg`Repair the storage or free space on it; see [virtx vm get ${mention.vm(name, uuid)}]`;
   }
 
   #report(): void {
@@ -151,6 +167,6 @@ export class IoErrors {
       this.#paused,
       ([key, { name }]) => ({ key, reason: msg`VM "${name}" is paused by an I/O error` }),
     );
-    health.report(CAUSE, { code: "vm_io_error", reason, causes });
+    health.report(CAUSE, { code: "vm_io_error", reason, causes, remedy: this.#remedy() });
   }
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Health } from "../diagnostics/health.ts";
-import { msg, safe } from "../model/message.ts";
+import { mention, msg, safe } from "../model/message.ts";
 import type { Host } from "../model/cluster/host.ts";
 import { isOversized, type VmDemand } from "./figures.ts";
 import { headroomOf } from "../model/cluster/memory_budget.ts";
@@ -9,7 +9,7 @@ import { ceilSize, floorSize } from "../model/sizes.ts";
 /** How many VMs a problem names. */
 const NAMED_MAX = 5;
 
-type NamedDemand = VmDemand & { readonly name: string };
+type NamedDemand = VmDemand & { readonly name: string; readonly uuid?: string };
 
 /**
  * Reports the VMs that are too large for this host, and memory that is overcommitted. Both are allowed, so
@@ -34,16 +34,30 @@ export function reportMemoryProblems<Vm extends NamedDemand>(
         key: vm.name,
         reason: msg`host ${def.name} can never start ${listed([vm])}`,
       }));
-      health.report(`VMs larger than the ${what}`, { code: "vm_too_large", reason, causes });
+      const { vm } = largestOf(oversized);
+      const limit = floorSize(total);
+      const remedy = msg`Give VM "${vm}" less than ${limit} with [virtx vm update ${vm} --memory SIZE]`;
+      health.report(`VMs larger than the ${what}`, { code: "vm_too_large", reason, causes, remedy });
     } else health.clear(`VMs larger than the ${what}`);
     if (headroom < 0 && counted.length > 0) {
       const reason = msg`host ${def.name} lacks ${ceilSize(-headroom)} of ${
         safe(what)
       } for its VMs, so it takes none
           by migration or failover; it has ${listed(counted)}`;
-      health.report(`overcommitted ${what}`, { code: "host_overcommitted", reason });
+      const { vm, memoryMiB } = largestOf(counted);
+      const allow = kind === "hp" ? "" : msg`, or allow it with [virtx host set --memory-overcommit RATIO]`;
+      const remedy = msg`Free ${ceilSize(-headroom)}: the largest is VM "${vm}" with ${
+        ceilSize(memoryMiB)
+      }, so
+        stop it or run [virtx vm update ${vm} --memory SIZE]${allow}`;
+      health.report(`overcommitted ${what}`, { code: "host_overcommitted", reason, remedy });
     } else health.clear(`overcommitted ${what}`);
   }
+}
+
+function largestOf(vms: readonly NamedDemand[]): { vm: ReturnType<typeof mention.vm>; memoryMiB: number } {
+  const { name, uuid, memoryMiB } = vms.reduce((a, b) => b.memoryMiB > a.memoryMiB ? b : a);
+  return { vm: mention.vm(name, uuid), memoryMiB };
 }
 
 function listed(vms: readonly NamedDemand[]): string {

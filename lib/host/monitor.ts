@@ -33,7 +33,7 @@ import { FlawedDefinitions } from "./flawed_definitions.ts";
 import { isActive, type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
 import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
 import { GuestEnds } from "./guest_ends.ts";
-import { IoErrors, type IoPause } from "./io_errors.ts";
+import { IoErrors, type IoErrorsOptions, type IoPause } from "./io_errors.ts";
 import { parseCpuTimes, parseMeminfo } from "./proc.ts";
 import type { PauseTimes } from "./pause_times.ts";
 import { isPausedByIoError, runstateAfter, runstateOf, tellsIoError } from "./runstate.ts";
@@ -142,6 +142,7 @@ export class HostMonitor implements AsyncDisposable {
     onFailure: (error) => logFailure(this.#o.log, "warn", "sample failed", error),
   });
   #compareAt = 0;
+  #poolOf: IoErrorsOptions["poolOf"];
   /** The stamp of libvirt's files before the last complete comparison, and when that ended. */
   #compared: { readonly stamp: string; readonly at: Moment } | undefined;
   #revision = 0;
@@ -166,7 +167,12 @@ export class HostMonitor implements AsyncDisposable {
         isFull,
       }));
     };
-    this.#ioErrors = new IoErrors({ health, failed, clock, log });
+    this.#ioErrors = new IoErrors({ health, failed, poolOf: (path) => this.#poolOf?.(path), clock, log });
+  }
+
+  /** Lets problems name the pool of a disk. The storage is opened after this monitor. */
+  locatePools(poolOf: IoErrorsOptions["poolOf"]): void {
+    this.#poolOf = poolOf;
   }
 
   /**

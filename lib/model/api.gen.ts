@@ -542,8 +542,9 @@ export interface TrashUndoDisk { readonly id: string; readonly present: string; 
 export interface TrashedFile { readonly path: string; readonly state: "kept" | "missing" | "foreign"; readonly unseen?: boolean | undefined }
 export interface TrashedOrphan { readonly path: string; readonly id: string; readonly files: readonly string[]; readonly size: number; readonly entry?: string | undefined; readonly until?: number | undefined }
 export interface TrashedOrphans { readonly items: readonly TrashedOrphan[] }
-export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly pruned?: boolean | undefined; readonly size: number; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
+export interface TrashedVm { readonly id: string; readonly vm: string; readonly name: string; readonly host: string; readonly deleted: number; readonly until: number; readonly definition: boolean; readonly kind?: "vm" | "disks" | "restore" | "undo" | "leftover" | undefined; readonly custom?: readonly TrashedVmCustomItem[] | undefined; readonly pruned?: boolean | undefined; readonly size: number; readonly pools?: readonly TrashedVmPool[] | undefined; readonly files: readonly TrashedFile[]; readonly state?: readonly ("variables" | "tpm")[] | undefined; readonly busy: boolean; readonly damage: string }
 export interface TrashedVmCustomItem { readonly name: string; readonly value: string }
+export interface TrashedVmPool { readonly pool: string; readonly size: number }
 export interface TunnelTarget { readonly address: string; readonly overlay: boolean }
 export interface UnlistedSnapshots { readonly host?: string | undefined; readonly vm?: string | undefined; readonly reason: string }
 export interface UnrestorableBackup { readonly name: string; readonly reason: string }

@@ -204,7 +204,7 @@ export const PROBLEM_CODES = {
     msg`Stop or shrink VMs, add a host, or see [virtx host set --memory-overcommit]`,
   ],
   ha_unprotected: ["warning", "HA cannot protect the VM", msg`See [virtx ha status]`],
-  host_cpu_busy: ["info", "CPUs are almost fully used", msg`Migrate busy VMs to other hosts, or limit them`],
+  host_cpu_busy: ["info", "CPUs are almost fully used", msg`Limit the CPU time of the busiest VMs`],
   host_disk_full: [
     "warning",
     "Host disk is filling up",
@@ -218,13 +218,13 @@ export const PROBLEM_CODES = {
   host_memory_low: [
     "warning",
     "Host is low on memory",
-    msg`Migrate or stop VMs, or end what else takes the memory`,
+    msg`Stop or shrink VMs, or end what else takes the memory`,
   ],
   host_outdated: ["info", "Host needs an upgrade", msg`Upgrade the host; until then, poll its /readyz`],
   host_overcommitted: [
     "info",
     "Host memory is overcommitted",
-    msg`Stop, shrink or move VMs, or see [virtx host set --memory-overcommit]`,
+    msg`Stop or shrink VMs, or see [virtx host set --memory-overcommit]`,
   ],
   host_port_blocked: [
     "warning",
@@ -324,7 +324,7 @@ export const PROBLEM_CODES = {
   pool_full: [
     "critical",
     "Pool is full",
-    msg`Free space, for example with [virtx trash empty --all], or grow the pool`,
+    msg`See [virtx storage files] for what takes the most space, or grow the pool`,
   ],
   pool_slow: ["warning", "Pool is slow", msg`Check the load on the storage server and its network`],
   pool_unavailable: [
@@ -508,13 +508,13 @@ export const PROBLEM_CODES = {
   vm_lease_lost: [
     "critical",
     "VM lost its lease",
-    msg`Restore the storage, and they restart; [any virtx vm stop] keeps a VM off`,
+    msg`Restore the storage, and they restart; to keep one off, stop it`,
   ],
-  vm_slow: ["info", "VM is held back", msg`Raise its limit, or move load away; see [virtx vm diagnose]`],
+  vm_slow: ["info", "VM is held back", msg`See [virtx vm diagnose], and raise its limit or lower the load`],
   vm_too_large: [
     "info",
     "VM is too large for its host",
-    msg`Run [virtx vm update --memory], or move the VM to a larger host`,
+    msg`Run [virtx vm update --memory]`,
   ],
   vm_undefined: ["warning", "VM is registered but not defined", msg`Run [virtx vm register]`],
   vm_unresponsive: [

@@ -8,6 +8,7 @@ import type { Clock } from "../std/clock.ts";
 import type { Timers } from "../std/timers.ts";
 import type { TrackedOperation } from "../vm/operations/operation_record.ts";
 import type { HostProblems, Reported } from "../wire/problem_list.ts";
+import { remedyInCluster } from "../model/remedies/problem_remedies.ts";
 
 const EVENTS_MAX = 500;
 /** These keep a report within the size that other hosts accept. No single code can crowd out the others. */
@@ -23,6 +24,8 @@ const REFUSALS: readonly ErrorKind[] = ["invalid", "not_found", "denied", "dupli
 interface LocalProblemsOptions {
   readonly self: string;
   readonly health: Health;
+  /** By default there are some. */
+  readonly hasOtherHosts?: () => boolean;
   readonly clock: Clock;
   readonly timers: Pick<Timers, "now">;
 }
@@ -54,11 +57,12 @@ export class LocalProblems {
 
   read(): HostProblems {
     const { self, health, clock, timers } = this.#o;
+    const hasOthers = this.#o.hasOtherHosts?.() ?? true;
     const own = health.entries.filter(({ condition }) => !condition.elsewhere)
       .sort((a, b) => bySeverity(a.condition, b.condition));
     const faults = [...Map.groupBy(own, ({ condition }) => condition.code).values()]
       .flatMap((entries) => entries.slice(0, FAULTS_PER_CODE_MAX))
-      .map((entry) => faultOf(entry, self, clock()))
+      .map((entry) => faultOf(entry, self, clock(), hasOthers))
       .sort(bySeverity).slice(0, FAULTS_MAX);
     const events = this.#events = this.#events.filter(({ since }) => clock() - since < EVENT_MS);
     // Without the reasons: a countdown must not cause gossip.
@@ -81,7 +85,12 @@ export class LocalProblems {
   }
 }
 
-function faultOf({ condition, causes, expectedMs }: HealthEntry, self: string, now: number): Reported {
+function faultOf(
+  { condition, causes, expectedMs }: HealthEntry,
+  self: string,
+  now: number,
+  hasOthers: boolean,
+): Reported {
   const { code, severity, subject = `host:${self}`, objects, since } = condition;
   const [, title, usual] = PROBLEM_CODES[code];
   const remedy = condition.remedy === usual.text ? usual : messageAt(condition, "remedy");
@@ -93,7 +102,7 @@ function faultOf({ condition, causes, expectedMs }: HealthEntry, self: string, n
     subject,
     ...objects && { objects },
     since: Math.round(since),
-    ...textsOf(messageAt(condition, "reason"), remedy),
+    ...textsOf(messageAt(condition, "reason"), remedyInCluster(code, remedy, hasOthers)),
     causes: Array.from(causes.entries().take(CAUSES_MAX), ([id, { since, reason }]) => ({
       id,
       since: Math.round(since),

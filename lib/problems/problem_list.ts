@@ -11,6 +11,7 @@ import { forEachConcurrently } from "../std/concurrently.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Timers } from "../std/timers.ts";
 import type { ClusterProblem, HostProblems, ProblemCause, Reported } from "../wire/problem_list.ts";
+import { naming, remedyForUnreachable } from "../model/remedies/problem_remedies.ts";
 
 const CONCURRENCY = 16;
 /** The least time between two requests to a host, and between polls of one that announces no digest. */
@@ -210,10 +211,12 @@ function isCurrent({ digest }: HostView, { answer, failure }: Copy): boolean {
 
 function faultOf(
   code: ProblemCode,
-  { uuid }: HostView,
+  host: HostView,
   details: Pick<Reported, "reason" | "since"> & Partial<Reported>,
 ): Reported {
-  const [severity, title, remedy] = PROBLEM_CODES[code];
+  const { uuid } = host;
+  const [severity, title, usual] = PROBLEM_CODES[code];
+  const remedy = code === "host_unreachable" && remedyForUnreachable(host) || usual;
   return { code, title, severity, ...withFields("remedy", remedy), subject: `host:${uuid}`, ...details };
 }
 
@@ -236,6 +239,7 @@ function merged(all: Sighting[], named: (subject: string) => ClusterProblem["sub
   return Array.from(Map.groupBy(all, ({ id }) => id).values(), (group) => {
     const worst = group[0] as Sighting;
     const { id, code, severity, subject, host } = worst;
+    const about = named(subject);
     // Other hosts mostly say the same with other numbers.
     const reasons = new Map(
       group.filter((it) => it.host === host).map((it) => [it.reason, messageAt(it, "reason")]),
@@ -247,11 +251,11 @@ function merged(all: Sighting[], named: (subject: string) => ClusterProblem["sub
       code,
       title: worst.title ?? problemTitle(code),
       severity,
-      subject: named(subject),
+      subject: about,
       ...objects.length > 0 && { objects },
       since: group.reduce((least, { since }) => Math.min(least, since), Infinity),
       ...withFields("reason", joined([...reasons.values()].slice(0, REASONS_MAX), "; ")),
-      ...withFields("remedy", messageAt(worst, "remedy")),
+      ...withFields("remedy", naming(about, messageAt(worst, "remedy"))),
       hosts: Array.from(new Set(group.map((it) => it.host)), ({ uuid, name }) => ({ uuid, name })).sort(
         byName,
       ),

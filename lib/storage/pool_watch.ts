@@ -3,7 +3,7 @@ import { isDefect, logPeriodicFailure } from "../diagnostics/defect.ts";
 import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, isAway } from "../model/error.ts";
-import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
+import { IMAGES_ROOT, isBelow, SHARED_ROOT } from "../model/paths.ts";
 import { failedCheckText } from "./check_failures.ts";
 import {
   type HostFailure,
@@ -38,6 +38,7 @@ import { leaseTimingFlaw, mountFlaws } from "./mount_flaws.ts";
 import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
 import { lacksInodes } from "../posix/structs.ts";
+import { fullPoolRemedy, type PoolPlace } from "../model/storage/full_pool.ts";
 
 /** A pool counts as slow once each answer has taken this long, for eight times as long. */
 const SLOW_MS = 1_000;
@@ -46,6 +47,8 @@ const SLOW_TIMES = 8;
 const ENCRYPTION_MS = 600_000;
 /** corosync can reload its timeouts, and they grow with each node. */
 const GFS2_STALL_MS = 600_000;
+/** Each host reads the whole trash for a full pool, so it does that seldom. */
+const TRASH_MS = 120_000;
 const MIB = 1 << 20;
 
 /** Dependencies of {@link PoolWatch}. */
@@ -61,6 +64,10 @@ export interface PoolWatchOptions {
   readonly leaseTimeoutS?: () => number | undefined;
   /** How long GFS2 stalls with this host's settings. Undefined if they cannot be read. */
   readonly gfs2StallS?: () => Promise<number | undefined>;
+  /** How many MiB emptying the trash would free in a pool. It is only asked about a full one. */
+  readonly trashedMiB?: (pool: string) => Promise<number>;
+  /** This host, if there are others whose local pools a remedy could be taken to mean. */
+  readonly hostAmongOthers?: () => PoolPlace["host"];
   readonly clock: Clock;
   readonly health: Health;
   readonly log: Logger;
@@ -78,6 +85,8 @@ interface Pool {
   isReadOnly: boolean;
   /** How many inodes are free, if they are running out. */
   lastInodes?: number | undefined;
+  /** Its share of the trash while it is full, with the time (performance.now) and its free space then. */
+  trash?: { readonly sizeMiB: number; readonly at: number; readonly freeMiB: number } | undefined;
   /** What the last look has found wrong. */
   fault: PoolFault | undefined;
   /** What checks have proved against it, as last read. */
@@ -180,6 +189,15 @@ export class PoolWatch implements Disposable {
     return this.list().find((pool) => pool.path === path);
   }
 
+  /** The pool that has this path or file, as a command has to name it. */
+  placeOf(file: string): PoolPlace {
+    const { pools, hostAmongOthers } = this.#o;
+    const [path = SHARED_ROOT, mount] = [...pools.mounted()]
+      .filter(([at]) => (file === at || isBelow(file, at)))
+      .sort(([a], [b]) => b.length - a.length)[0] ?? [];
+    return { path, host: mount && !isForSeveralHosts(mount) ? hostAmongOthers?.() : undefined };
+  }
+
   /** Drops a pool from the list, unless it is mounted. */
   forget(path: string): void {
     this.#learnMounts();
@@ -227,7 +245,10 @@ export class PoolWatch implements Disposable {
 
   #add(path: string, mount: Mount | undefined): void {
     const pool: Pool = newPool(mount, {
-      looks: new SingleFlight(() => this.#measureUntilSure(path, pool)),
+      looks: new SingleFlight(async () => {
+        await this.#measureUntilSure(path, pool);
+        inBackground(this.#measureTrash(path, pool));
+      }),
       reloads: new SingleFlight(async () => {
         await this.#findEncryption(pool);
         await this.#readFailures(path, pool);
@@ -328,6 +349,27 @@ export class PoolWatch implements Disposable {
     }
   }
 
+  /** The trash is in /vms, so it is read apart from the measurement, whose time counts against the pool. */
+  async #measureTrash(path: string, pool: Pool): Promise<void> {
+    const { trashedMiB, log } = this.#o;
+    const { figures, trash } = pool;
+    if (!trashedMiB || !figures || !isFull(figures) || this.#faultOf(path, pool)) {
+      pool.trash = undefined;
+      return;
+    }
+    const at = performance.now();
+    // Space that has become free may have been that of the trash.
+    if (trash && at - trash.at < TRASH_MS && figures.free <= trash.freeMiB) return;
+    pool.trash = { sizeMiB: 0, at, freeMiB: figures.free };
+    const sizeMiB = await trashedMiB(path).catch((error) => {
+      logPeriodicFailure(log, "cannot read the trash of a full pool", error);
+      return 0;
+    });
+    if (pool.trash?.at !== at || this.#pools.get(path) !== pool) return;
+    pool.trash = { ...pool.trash, sizeMiB };
+    this.#reportStrain(path, pool);
+  }
+
   #faultOf(path: string, pool: Pool): PoolFault | undefined {
     const { tree, fault, silentMs = POOL_SILENT_MS } = this.#o;
     if (!pool.isMounted) {
@@ -360,8 +402,7 @@ export class PoolWatch implements Disposable {
     const { free, latency } = pool.figures;
     const full = msg`${mention.path(path)} is full: ${
       floorSize(free)
-    } are free, and guests that need more are paused; free some
-        space, for example with [virtx trash empty --all]`;
+    } are free, and guests that need more are paused`;
     const noInodes =
       `${path} is out of inodes: ${pool.lastInodes} are free, and each new disk, snapshot and ` +
       "record needs one; delete files that you do not need";
@@ -391,8 +432,10 @@ export class PoolWatch implements Disposable {
       : pool.figures && isFull(pool.figures) || pool.lastInodes !== undefined
       ? "pool_full"
       : "pool_slow";
+    const remedy = code === "pool_full" && pool.figures &&
+      fullPoolRemedy(this.placeOf(path), pool.figures, pool.trash?.sizeMiB ?? 0);
     if (String(reason) === "") health.clear(cause);
-    else if (health.report(cause, { code, subject: `pool:${path}`, reason })) {
+    else if (health.report(cause, { code, subject: `pool:${path}`, ...remedy && { remedy }, reason })) {
       log.warn("a pool needs attention", { reason: String(reason) });
     }
   }

@@ -152,6 +152,12 @@ export class Trash {
     return await onStorage("Cannot read the trash", () => this.#entries.all(wanted));
   }
 
+  /** How many MiB emptying the trash would free in a pool, by its path. */
+  async mibIn(pool: string): Promise<number> {
+    const entries = (await this.list()).filter(({ busy }) => !busy);
+    return entries.reduce((sum, { mibByPool }) => sum + (mibByPool?.get(pool) ?? 0), 0);
+  }
+
   /** The backing files that deleted images name, each with its entry and the name of its VM. */
   async bases(): Promise<readonly { readonly base: string; readonly id: string; readonly name: string }[]> {
     const found: { base: string; id: string; name: string }[] = [];

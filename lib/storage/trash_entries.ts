@@ -22,6 +22,8 @@ import {
   type TrashedFile,
   type TrashInfo,
 } from "./trash_info.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
+import { networkAddress } from "../model/network_pool.ts";
 
 const INFO = "info.json";
 /** Only virtxd needs access. */
@@ -57,6 +59,8 @@ export interface TrashEntry {
   readonly stateFiles?: ReadonlyMap<string, string>;
   /** The space that its files take on the storage. */
   readonly bytes: number;
+  /** What emptying it frees in each pool, by its path. UEFI variables and TPM state do not count. */
+  readonly mibByPool?: ReadonlyMap<string, number>;
   /** The same for its unseen files, as recorded. */
   readonly unseenBytes?: number;
 }
@@ -348,6 +352,7 @@ export class TrashEntries {
         images: images.map(({ trashed }) => trashed),
         stateFiles: new Map(states.map(({ path, trashed }) => [path, trashed])),
         bytes,
+        mibByPool: mibByPool(located),
         unseenBytes: unseen.reduce((sum, { usedBytes, sizeBytes }) => sum + (usedBytes ?? sizeBytes), 0),
       };
     } catch (error) {
@@ -381,6 +386,17 @@ export class TrashEntries {
  */
 export function takesRoomIn(pool: string, { path, pool: own }: TrashedFile): boolean {
   return own === pool && statePartAt(path) === undefined;
+}
+
+/** What emptying these files would free. Those that nobody deleted would stay. */
+function mibByPool(files: readonly Located[]): ReadonlyMap<string, number> {
+  const sums = new Map<string, number>();
+  for (const { path, pool, bytes, bin, isForeign, usedBytes } of files) {
+    if (isForeign || statePartAt(path) !== undefined) continue;
+    const where = bin ? networkAddress(path).poolPath : pool === "" ? SHARED_ROOT : `${IMAGES_ROOT}/${pool}`;
+    sums.set(where, (sums.get(where) ?? 0) + (bin ? usedBytes ?? 0 : bytes));
+  }
+  return new Map(sums.entries().map(([pool, bytes]) => [pool, Math.round(bytes / 2 ** 20)]));
 }
 
 /**

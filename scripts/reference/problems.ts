@@ -12,7 +12,7 @@ export function problemsPage(): string {
     );
   return page("Problem codes", [
     "The codes of `virtx problem list` are never renamed. A problem can have another severity or a more " +
-    "specific remedy than shown here.",
+    "specific remedy than shown here: it names its VM or pool, and only speaks of other hosts if there are any.",
     rows(PROBLEM_CODES),
     "## Events",
     "These are [notified](../cluster/notifications.md) once, and not listed.",

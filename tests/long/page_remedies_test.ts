@@ -51,7 +51,7 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
 
   await ui.job("a remedy opens the dialog of another screen", "/ui/", async () => {
     await cli.must("virtx backup job set nightly --selector name=nothing --schedule 02:30");
-    await button(problemLine(page, "backup_job_empty"), "Backup jobs").click({ timeout: 2 * PATIENCE_MS });
+    await button(problemLine(page, "backup_job_empty"), "Edit job").click({ timeout: 2 * PATIENCE_MS });
     await sees(dialog, "Edit job nightly");
     await ui.submit({ "Allow stalls": true, "Hosts at a time (0: all)": "3" });
     assert.partialDeepStrictEqual((await lab.api("GET /backup-jobs")).items, [{

@@ -39,6 +39,12 @@ const TrashedVmSchema = z.object({
   pruned: flag("Whether apply has pruned the VM. Missing if the host that deleted it did not record that")
     .optional(),
   size: int32("Its size on the storage, MiB"),
+  pools: z.array(
+    z.object({ pool: text("Its path"), size: int32("What emptying the entry frees there, MiB") }),
+  )
+    .optional().openapi({
+      description: "The pools of the answering host in which it has disks. Missing up to version 0.6",
+    }),
   files: z.array(TrashedFileSchema),
   state: StateSchema.optional().openapi({ description: "Whether it has UEFI variables and TPM state" }),
   busy: flag("Whether a host is working on it"),

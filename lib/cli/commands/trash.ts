@@ -66,6 +66,13 @@ export const TRASH_COMMANDS: readonly Command[] = [
     arguments: [{ ...ENTRIES, optional: true }],
     flags: [
       { name: "all", summary: "Everything in the trash" },
+      { name: "pool", value: "<pool>", summary: "The entries that take space in this pool" },
+      {
+        name: "host",
+        value: "<host>",
+        kind: "host",
+        summary: "With --pool: the host whose local pool is meant",
+      },
       {
         name: "force",
         summary:
@@ -75,6 +82,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
     ],
     examples: [
       { command: "virtx trash empty web2 --yes", summary: "The deleted disks of web2, without asking" },
+      { command: "virtx trash empty --pool ssd", summary: "Free space in one pool" },
       { command: "virtx trash empty --all --yes", summary: "Everything" },
     ],
     load: () => import("../run/storage/trash_empty.ts"),

@@ -10,6 +10,7 @@ export type OperandKind =
   | "backup-targets"
   | "networks"
   | "notify"
+  | "remotes"
   | "tokens"
   | "users"
   | "vaults";
@@ -74,7 +75,7 @@ export const REMEDY_ACTIONS = {
   "remote confirm-down": ["admin"],
   "remote invite": ["admin"],
   "remote list": ["admin"],
-  "remote update": ["admin"],
+  "remote update": ["admin", "remotes"],
   "remote update --remove-selector": ["admin"],
   "replica delete": ["admin", "vm"],
   "replica failback": ["admin", "vm"],
@@ -105,6 +106,7 @@ export const REMEDY_ACTIONS = {
   "token update": ["admin", "tokens"],
   "trash empty": ["admin"],
   "trash empty --all": ["admin"],
+  "trash empty --pool": ["admin"],
   "trash list": ["viewer"],
   "trash restore": ["operator"],
   "user reset": ["admin", "users"],

@@ -26,6 +26,8 @@ export interface Suggestion {
   readonly index: number;
   /** With the operand that the message implies. */
   readonly command: string;
+  /** The arguments of that command. */
+  readonly args: readonly string[];
   /** The message's own words after the command's name. */
   readonly words: readonly string[];
   /** The first operand, given or implied. */
@@ -69,6 +71,7 @@ function suggestionOf(declared: MessageCommand, subject: RemedySubject | undefin
     text,
     index,
     command: implied ? `virtx ${name} ${implied}${others}` : text,
+    args: implied ? [...name.split(" "), implied, ...words.slice(PLACEHOLDER.test(first) ? 1 : 0)] : args,
     words,
     operand: given ?? implied,
     // A VM or host further back, as in `storage assign LUN HOST`, is not what the action is applied to.
@@ -140,6 +143,8 @@ function subjectOfKind(
 ): RemedySubject | undefined {
   if (subject === undefined || kind === undefined) return undefined;
   if (subject.kind === kind) return subject;
-  const isSuchObject = subject.kind === "object" && subject.name.startsWith(`${kind}/`);
-  return isSuchObject ? { kind, name: subject.name.slice(kind.length + 1) } : undefined;
+  // A replica has the name of its VM.
+  const prefix = kind === "vm" ? "replicas/" : `${kind}/`;
+  const isSuchObject = subject.kind === "object" && subject.name.startsWith(prefix);
+  return isSuchObject ? { kind, name: subject.name.slice(prefix.length) } : undefined;
 }

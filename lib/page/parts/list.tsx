@@ -69,7 +69,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
     const offer = claimWantedOffer(({ label, row }) => {
       const [only, other] = rows?.filter((one) => id(one) === row || name(one) === row) ?? [];
       const offers = row === undefined ? actions : only && !other ? rowActions?.(only) : [];
-      return offers?.find((one) => one.label === label && isOffered(one));
+      return offers?.find((one) => [label].flat().includes(one.label) && isOffered(one));
     });
     if (offer) take(offer);
   });

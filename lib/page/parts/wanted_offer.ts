@@ -6,7 +6,8 @@ import { go, place } from "../live/location.ts";
 const PATIENCE_MS = 10_000;
 
 interface WantedOffer {
-  readonly label: string;
+  /** Several if the button reads differently from row to row. */
+  readonly label: string | readonly string[];
   /** The ID or name of its row. Undefined for a button of the list itself. */
   readonly row: string | undefined;
 }

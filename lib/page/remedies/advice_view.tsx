@@ -88,7 +88,7 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
       parts.push(
         readable(isEnclosed ? `${before.slice(0, -2)}: ` : before),
         <Control {...step} siteMap={siteMap} part={part} />,
-        valuesOf(step),
+        valuesOf(step, about),
       );
       if (isEnclosed) end++;
     }
@@ -135,10 +135,15 @@ function identified({ suggestion, control }: Step): Suggestion {
   return { ...suggestion, uuid: other ? undefined : only?.uuid };
 }
 
-/** What the user will have to enter, or to look for. */
-function valuesOf({ suggestion: { words, operand }, control }: Step): string {
+/** What the user will have to enter, or to look for. A problem has named its subject already. */
+function valuesOf(
+  { suggestion: { words, operand }, control }: Step,
+  about: RemedySubject | undefined,
+): string {
+  const subject = about?.kind === "object" ? about.name.replace(/^[^/]*\//, "") : about?.name;
   const values = words.flatMap((word, at) => {
-    if (UNINFORMATIVE.test(word) || isUuid(word) || control.needs && word === operand) return [];
+    const isKnown = word === subject || control.needs && word === operand;
+    if (isKnown || UNINFORMATIVE.test(word) || isUuid(word)) return [];
     // A bare number says nothing.
     const label = /^\d+$/.test(word) && labelOfFlag(words[at - 1] ?? "");
     return label ? `${label} ${word}` : word;

@@ -24,8 +24,12 @@ import { form, listButton, onHost, onVm, rowButton, screen, vmAction, vmTab } fr
 import { breakLease, register } from "./takeover_forms.ts";
 import { forgetSnapshots, keepOff, migrateWithDisks, revokeKeys, start } from "./vm_forms.ts";
 import { isolate, reconnect } from "../actions/isolation_forms.ts";
+import { emptyPoolTrash } from "../objects/pool_trash.ts";
+import type { Suggestion } from "../../model/remedies/suggestions.ts";
 
 const { edit } = ACTIONS;
+/** The flags of `vm update` whose part of a VM has a form of its own. */
+const PARTS = [["--memory", "memory"], ["--cpu-quota", "cpu"]] as const;
 const POOLS = "storage/pools";
 
 /** The controls of the core's actions. */
@@ -93,6 +97,10 @@ export const CORE_CONTROLS: RemedyControls = {
   "token update": rowButton("Edit token", "access/tokens", "Edit"),
   "trash empty": rowButton("Delete from the trash", "storage/trash", "Delete"),
   "trash empty --all": listButton("Empty trash", "storage/trash"),
+  "trash empty --pool": {
+    label: "Empty the pool's trash",
+    open: (suggestion) => emptyPoolTrash(valueOf(suggestion, "--pool") ?? "", hostIn(suggestion)),
+  },
   "trash list": screen("Trash", "storage/trash"),
   "trash restore": rowButton("Restore from the trash", "storage/trash", "Restore"),
   "vm backup": vmAction(ACTIONS.backup),
@@ -129,7 +137,10 @@ export const CORE_CONTROLS: RemedyControls = {
   "vm start": onVm("Start", ACTIONS.start, start),
   "vm start --ignore-memory": vmAction(ACTIONS.startAnyway),
   "vm stop": onVm("Keep off", ACTIONS.start, keepOff),
-  "vm update": vmTab("Edit VM", "edit", edit),
+  "vm update": onVm("Edit VM", edit, ({ uuid }, { words }) => {
+    const [, part] = PARTS.find(([flag]) => words.includes(flag)) ?? [];
+    go(`/ui/vms/${uuid}/${part ? `hardware?edit=${part}` : "edit"}`);
+  }),
   "vm update --autostart": vmTab("Start at boot", "settings?edit=startup", edit),
   "vm update --custom": vmTab("VM settings", "settings", edit),
   "vm update --deletion-protection": onVm("Turn off protection", edit, (vm) => setProtection(vm, false)),
@@ -146,6 +157,16 @@ function seesLess(): string | undefined {
 
 function isSilent({ uuid }: HostRow): string | false {
   return !cluster.answers(uuid) && "the host does not answer";
+}
+
+function valueOf({ words }: Suggestion, flag: string): string | undefined {
+  return words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined;
+}
+
+/** The UUID of the host whose local pool is meant. */
+function hostIn(suggestion: Suggestion): string | undefined {
+  const host = valueOf(suggestion, "--host");
+  return host && (cluster.hostsByName.find(({ name }) => name === host)?.uuid ?? host);
 }
 
 function hostButton(button: string): (host: HostRow) => void | Promise<void> {
@@ -171,8 +192,11 @@ function poolButton(label: string, button: string): RemedyControl {
 function poolPage(label: string): RemedyControl {
   return {
     label,
-    async open({ operand = "" }) {
-      go(`/ui/${POOLS}/${await poolNamed(operand) || await poolNamed(operand.replace(/\/[^/]*$/, ""))}`);
+    async open(suggestion) {
+      const { operand = "" } = suggestion;
+      const host = hostIn(suggestion);
+      const pool = await poolNamed(operand) || await poolNamed(operand.replace(/\/[^/]*$/, ""));
+      go(`/ui/${POOLS}/${pool}${host ? `?host=${host}` : ""}`);
     },
   };
 }

@@ -31,11 +31,11 @@ export function listButton(label: string, path: string): RemedyControl {
 }
 
 /** Shows a list, and presses a button of the row that the message names, if it names one. */
-export function rowButton(label: string, path: string, button: string): RemedyControl {
+export function rowButton(label: string, path: string, ...buttons: readonly string[]): RemedyControl {
   return {
     label,
     path,
-    open: ({ uuid, operand = "" }) => goToOffer(`/ui/${path}`, { label: button, row: uuid ?? operand }),
+    open: ({ uuid, operand = "" }) => goToOffer(`/ui/${path}`, { label: buttons, row: uuid ?? operand }),
   };
 }
 

@@ -19,6 +19,7 @@ import { capitalised } from "../parts/states.tsx";
 import { mayListFiles } from "../parts/file_field.tsx";
 import { PoolFiles } from "./pool_files.tsx";
 import { POOL_KIND_WORDS, PoolHealth, PoolSpace } from "../objects/pool_parts.tsx";
+import { parameter } from "../live/location.ts";
 
 const PoolCharts = lazy(async () =>
   (await Promise.all([import("./charts.tsx"), loadStyles("uPlot.css")]))[0].PoolCharts
@@ -52,7 +53,7 @@ function FailedCheck({ failed }: { readonly failed: FailedPoolCheck }): JSX.Elem
 function Details({ pool }: { readonly pool: PoolItem }): JSX.Element {
   const { uuid, kind, source } = pool;
   const hosts = hostsToAsk(pool);
-  const [chosen, choose] = useState<string>();
+  const [chosen, choose] = useState<string | undefined>(() => parameter("host"));
   const host = hosts.includes(chosen) ? chosen : hosts[0];
   // The merged list has the free space of only one host.
   const own = useListed("GET /storage", isPerHost(pool) && host ? { query: { host } } : undefined).value;

@@ -17,6 +17,7 @@ import { Badge, capitalised, VmLink } from "../parts/states.tsx";
 import { twoLines } from "../objects/common.tsx";
 import { orphanOffers } from "./orphans.tsx";
 import { advised } from "../parts/advice.tsx";
+import { emptyPoolTrash } from "../objects/pool_trash.ts";
 
 const PAGE = 50;
 const TYPING_MS = 250;
@@ -67,6 +68,12 @@ export function PoolFiles(
       name={nameOf}
       id={({ path, kind, id }) => `${kind} ${path} ${kind === "trash" && id}`}
       empty={kind || search || offset > 0 ? "Nothing matches." : "The pool is empty."}
+      actions={[{
+        label: "Empty trash",
+        may: !!value?.kinds.some(({ kind, size }) => kind === "trash" && size > 0) && "admin",
+        isDangerous: true,
+        run: () => emptyPoolTrash(pool.name, host),
+      }]}
       filter={
         <input
           type="search"

@@ -12,6 +12,7 @@ import { Icon } from "../parts/icon.tsx";
 import { Badge, capitalised, HostLink, VmLink } from "../parts/states.tsx";
 import type { Concern, ProblemsProps } from "./concern.ts";
 import { MuteButton, MuteNote } from "./problem_mutes.tsx";
+import { poolId } from "../../model/storage/pool.ts";
 
 const TONES = { critical: "bad", warning: "warn", info: "off" } as const;
 const SEVERITIES = Object.keys(TONES);
@@ -227,6 +228,8 @@ function Subject(
     ? <HostLink uuid={uuid} />
     : kind === "vm"
     ? <VmLink uuid={uuid} knownAs={name} />
+    : kind === "pool"
+    ? <a href={`/ui/storage/pools/${poolId(name)}`}>{name}</a>
     : shortName(kind, name);
   return <>{!isBare && kind !== "object" && `${noun} `}{link || noun}</>;
 }

@@ -130,7 +130,7 @@ export class DeletedVms implements TrashUseCases {
 
   async list(wanted?: (owner: TrashOwner) => boolean): Promise<readonly TrashedVm[]> {
     const entries = await this.#o.trash.list(wanted);
-    return entries.map(({ id, info, damage, busy, files, bytes, unseenBytes = 0 }) => ({
+    return entries.map(({ id, info, damage, busy, files, bytes, mibByPool = [], unseenBytes = 0 }) => ({
       id,
       vm: info?.vm ?? "",
       name: info?.name ?? "",
@@ -142,6 +142,7 @@ export class DeletedVms implements TrashUseCases {
       custom: ifReadable(() => info?.xml ? parseSummary(info.xml).custom : undefined),
       ...info?.pruned !== undefined && { pruned: info.pruned },
       size: Math.ceil((bytes + unseenBytes) / (1 << 20)),
+      pools: Array.from(mibByPool, ([pool, size]) => ({ pool, size })),
       files: files.filter(({ path, state }) => !isStateCopy(path) || state === "foreign")
         .map(({ path, state }) =>
           state === "unseen" ? { path, state: "kept", unseen: true } : { path, state }

@@ -7,8 +7,7 @@ import type { DomainSummary } from "../../domain_xml/summary.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import { isHung, VirtxError } from "../../model/error.ts";
-import { msg, safe } from "../../model/message.ts";
-import { IMAGES_ROOT } from "../../model/paths.ts";
+import { msg } from "../../model/message.ts";
 import { ownsStorage } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 
@@ -78,8 +77,7 @@ export class MissingDisks {
     const more = vms.length > NAMED_MAX ? msg`; and those of ${vms.length - NAMED_MAX} more VMs` : "";
     const reason = msg`disks do not exist on host ${hostName(monitor.uuid)}: ${
       vms.slice(0, NAMED_MAX).map(([, disks]) => disks).join("; ")
-    }${more};
-        compare with other hosts what is mounted below ${safe(IMAGES_ROOT)}`;
+    }${more}`;
     const causes = vms.map(([key, disks]) => ({ key, reason: msg`disks do not exist for ${disks}` }));
     if (health.report(CAUSE, { code: "disk_missing", reason, causes })) {
       log.error("VMs lack disks", { reason: String(reason) });

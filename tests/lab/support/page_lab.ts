@@ -12,9 +12,14 @@ import { Browser, signIn } from "./browser.ts";
 const PATIENCE_MS = 120_000;
 
 /** Secured hosts with the lab's guest as an image, and a browser. */
-export async function pageLab(hosts = 3, sanlock = false, options: LabDaemonOptions = {}) {
+export async function pageLab(
+  hosts = 3,
+  sanlock = false,
+  options: LabDaemonOptions = {},
+  timeScale?: number,
+) {
   await using held = new AsyncDisposableStack();
-  const lab = held.use(await TestLab.up({ hosts, sanlock }));
+  const lab = held.use(await TestLab.up({ hosts, sanlock, ...timeScale && { timeScale } }));
   const cluster = held.use(await LabCluster.start(lab, options));
   await installGuestImage(lab.host(1), "/vms/ds/guest.qcow2");
   await cluster.daemon(1).json("POST", "/images", { name: "tiny-linux", from: "/vms/ds/guest.qcow2" });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory, VmEntry } from "../../../cluster/inventory/inventory.ts";
-import { type MessageLike, msg, safe } from "../../../model/message.ts";
+import { mention, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { logPeriodicFailure } from "../../../diagnostics/defect.ts";
 import type { Fault, Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
@@ -184,7 +184,10 @@ export class BackupGaps {
       safe(timeText(last))
     },
         and nothing else covers it`;
-    return [[`${uuid} ${job.name}`, { code: "backup_uncovered", subject: `vm:${uuid}`, reason }]];
+    const remedy = msg`Make the job select or exclude it with [virtx backup job set ${
+      mention.value(job.name)
+    }]`;
+    return [[`${uuid} ${job.name}`, { code: "backup_uncovered", subject: `vm:${uuid}`, reason, remedy }]];
   }
 
   /** What is known of a pool stays as it is while that does not answer. */

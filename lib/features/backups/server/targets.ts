@@ -7,7 +7,15 @@ import type { Mode } from "../../../model/dry_run.ts";
 import { errorDetail, errorMessage, ignoring, orFailure, VirtxError } from "../../../model/error.ts";
 import { countByWriter, isWrittenBy, writerOf } from "../model/offsite_writers.ts";
 import { TARGET_SECRET } from "../../../model/access/secret.ts";
-import { allWarnings, messageAt, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
+import {
+  allWarnings,
+  mention,
+  messageAt,
+  type MessageLike,
+  msg,
+  safe,
+  withFields,
+} from "../../../model/message.ts";
 import { installCommand } from "../../../posix/distribution.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import { unlessMissing } from "../../../posix/unless_missing.ts";
@@ -416,7 +424,13 @@ export class Targets {
     const { error, others } = note;
     const reason = msg`the maintenance of backup target "${name}" has failed: ${messageAt(note, "error")}`;
     if (error) {
-      health?.report(`backup target ${name}`, { code: "backup_target_failed", subject: "cluster", reason });
+      const remedy = msg`Fix the cause, then run [virtx backup target check ${mention.value(name)}]`;
+      health?.report(`backup target ${name}`, {
+        code: "backup_target_failed",
+        subject: "cluster",
+        reason,
+        remedy,
+      });
     } else health?.clear(`backup target ${name}`);
     if (others) {
       health?.report(`others in ${name}`, {

@@ -5,7 +5,7 @@ import { ADD_TARGET } from "./backup_targets.tsx";
 import { INVITE_VAULT } from "./vault_forms.ts";
 
 export const REMEDIES: RemedyControls = {
-  "backup job set": rowButton("Backup jobs", "backups/jobs", "Edit"),
+  "backup job set": rowButton("Edit job", "backups/jobs", "Edit"),
   "backup list": screen("Backups", "backups/list"),
   "backup target add": form(ADD_TARGET),
   "backup target adopt": rowButton("Adopt backups", "backups/targets", "Browse"),

@@ -120,12 +120,16 @@ export class Bottlenecks {
   #hostFault(host: HostLoad, nowMs: number): Fault {
     const { inventory, hostUuid } = this.#o;
     const name = mention.host(inventory.host(hostUuid)?.def.name ?? "", hostUuid);
-    const busiest = this.#busiestOnCpu(nowMs).map(({ name, uuid, value }) =>
-      msg`VM "${mention.vm(name, uuid)}" (${value} %)`
-    );
+    const guests = this.#busiestOnCpu(nowMs);
+    const busiest = guests.map(({ name, uuid, value }) => msg`VM "${mention.vm(name, uuid)}" (${value} %)`);
     const users = busiest.length > 0 ? msg`the busiest are ${joined(busiest, ", ")}` : msg`no guest is busy`;
+    const [first] = guests;
+    const vm = first && mention.vm(first.name, first.uuid);
     return {
       code: "host_cpu_busy",
+      remedy: first
+        ? msg`Limit VM "${vm}", which takes ${first.value} %, with [virtx vm update ${vm} --cpu-quota PERCENT]`
+        : msg`Find the process that takes the CPUs with top on the host`,
       reason: msg`the CPUs of host "${name}" are ${host.cpu} % busy; ${users}`,
     };
   }

@@ -83,7 +83,9 @@ export function discardFaults(
       code,
       subject: `object:replicas/${name}`,
       reason: msg`the source of VM "${name}" has deleted its replica, which is kept until ${end}`,
-      remedy: msg`Recover it with [virtx replica promote], or drop it with [virtx replica delete]`,
+      remedy:
+        msg`If the source has lost the VM, recover it with [virtx replica promote]. Otherwise drop it with
+        [virtx replica delete]`,
     });
   }
   for (const { id, name, host, discards } of remotes) {

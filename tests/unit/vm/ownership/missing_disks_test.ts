@@ -29,8 +29,7 @@ Deno.test("a VM whose disk is not on its host is reported until it is there agai
   // As if a file system were mounted there on other hosts only.
   await Deno.rename(shared.at("/vms/ds/fast"), shared.at("/vms/ds/unmounted"));
   assert.deepEqual(await told(), []);
-  const expected = `disks do not exist on host virt1: VM "web" (${vm}): ${DISK.path}; ` +
-    "compare with other hosts what is mounted below /vms/ds";
+  const expected = `disks do not exist on host virt1: VM "web" (${vm}): ${DISK.path}`;
   assert.deepEqual(await told(), [expected]);
   refusal = new VirtxError("storage_unavailable", "it is not mounted");
   await Deno.rename(shared.at("/vms/ds/unmounted"), shared.at("/vms/ds/fast"));
@@ -55,7 +54,7 @@ Deno.test("some of many VMs that lack disks are named, and the others counted", 
   const [{ reason } = { reason: "" }, ...others] = health.conditions;
   assert.equal(others.length, 0);
   assert.equal(reason.match(/VM "web\d"/g)?.length, 5);
-  assert.match(reason, /; and those of 2 more VMs; compare/);
+  assert.match(reason, /; and those of 2 more VMs$/);
 });
 
 Deno.test("when a definition changes, its new disks count", async () => {
@@ -71,7 +70,7 @@ Deno.test("when a definition changes, its new disks count", async () => {
   await monitor.refresh(vm);
   await missing.look();
   await missing.look();
-  assert.deepEqual(health.conditions.map(({ reason }) => /: (\S+);/.exec(reason)?.[1]), [
+  assert.deepEqual(health.conditions.map(({ reason }) => /: (\S+)$/.exec(reason)?.[1]), [
     "/vms/ds/fast/other.raw",
   ]);
 });

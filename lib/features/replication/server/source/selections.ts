@@ -10,7 +10,9 @@ import type { Site } from "../common/site.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { enrol } from "./enrolment.ts";
 import type { Senders } from "./senders.ts";
-import { mention, msg } from "../../../../model/message.ts";
+import { mention, type Message, msg } from "../../../../model/message.ts";
+import { operandFor } from "../../../../model/operand.ts";
+import { selectorText } from "../../../../cli/changes/stored_selector.ts";
 
 const RETRY_MS = 30_000;
 
@@ -19,6 +21,7 @@ interface Match {
   readonly name: string;
   readonly remote: string;
   readonly settings: Selection["settings"];
+  readonly coverage: Pick<Selection, "selector" | "exclude">;
 }
 
 /** Begins the replication of this host's VMs once they match the selector of a remote. */
@@ -63,16 +66,26 @@ export class Selections {
     for (const { name: remote, selections = [] } of [...remotes].sort(byName)) {
       for (const { settings, ...coverage } of selections) {
         for (const { uuid, name } of vmsOfJob(inventory, { ...coverage, enabled: true }, hostUuid)) {
-          if (!matches.has(uuid)) matches.set(uuid, { name, remote, settings });
+          if (!matches.has(uuid)) matches.set(uuid, { name, remote, settings, coverage });
         }
       }
     }
     return matches;
   }
 
+  /** The command replaces the selector's exclusions, so it repeats those that there are. */
+  #exclusion(vm: string, { remote, coverage: { selector, exclude } }: Match): Message {
+    const operands = [...exclude, vm].map((uuid) =>
+      operandFor(this.#site.inventory.vm(uuid)?.name ?? uuid, uuid)
+    );
+    const words = operands.flatMap((operand) => ["--exclude", operand]);
+    return msg`[virtx vm replicate -l ${selectorText(selector)} --to ${mention.value(remote)} ${words}]`;
+  }
+
   async #enrolAll(due: readonly (readonly [string, Match])[]): Promise<void> {
     const { work, log } = this.#site;
-    for (const [vm, { name, remote }] of due) {
+    for (const [vm, match] of due) {
+      const { name, remote } = match;
       if (work.isClosing) return;
       try {
         await this.#enrol(vm, remote);
@@ -84,7 +97,8 @@ export class Selections {
         if (reason.text !== this.#failures.get(vm)?.fault.reason.toString()) {
           logFailure(log, "warn", "cannot replicate a VM that a selector matches", error, { vm });
         }
-        const fault = { code: "replica_missing", subject: `vm:${vm}`, reason } as const;
+        const remedy = msg`Fix the cause, or leave the VM out with ${this.#exclusion(vm, match)}`;
+        const fault = { code: "replica_missing", subject: `vm:${vm}`, reason, remedy } as const;
         this.#failures.set(vm, { at: performance.now(), fault });
       }
     }
