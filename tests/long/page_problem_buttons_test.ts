@@ -8,6 +8,7 @@ import { FAST_POLLING } from "../lab/support/test_lab.ts";
 import { Runstate } from "../../lib/model/enums.ts";
 import { createDiskWriter } from "../lab/support/disk_writer.ts";
 import { assertPlainWords } from "../lab/support/plain_words.ts";
+import { startNetworkAgent } from "../lab/support/network_agent.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --memory 32MiB";
 const NEVER = "--schedule '0 0 29 2 *'";
@@ -16,6 +17,7 @@ const SSD = "/vms/ds/ssd";
 Deno.test("the button of each problem of a single server ends it", async (t) => {
   await using lab = await pageLab(1, false, {}, FAST_POLLING);
   const cli = await CliHost.set(lab.cluster);
+  await using _agent = await startNetworkAgent(cli.host);
   const page = await lab.signedIn(1, "ada", "admin");
   const ui = new PageJobs(t, lab.browser, page);
   const problems = new ProblemButtons(ui, () => lab.cluster.daemon(1));
@@ -103,7 +105,7 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
       await cli.must("virtx vm create -q huge --cpu-model maximum --memory 2TiB --disk size=8MiB");
       const { remedy } = await problems.listed("vm_too_large");
       assert.match(remedy, /^Give VM "huge" less than .* with virtx vm update huge --memory SIZE$/);
-      await problems.mends("vm_too_large", "Edit VM", () => problems.confirm({ Memory: "64 MiB" }));
+      await problems.mends("vm_too_large", "Edit VM", () => problems.setMemory("64 MiB"));
     },
   );
 
@@ -144,11 +146,11 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await problems.mends("backup_target_failed", "Check target");
   });
 
-  await ui.job("a hung guest is forced off", "/ui/", async () => {
+  await ui.job("a hung guest is killed", "/ui/", async () => {
     const uuid = await lab.uuidOf("web");
     await cli.must(`virtx vm start web && kill -STOP $(cat /run/libvirt/qemu/${uuid}.pid)`);
-    await cli.sh("virtx vm pause web");
-    await problems.mends("vm_unresponsive", "Force off");
+    await cli.must("virtx vm pause web --no-wait");
+    await problems.mends("vm_unresponsive", "Kill");
   });
 
   await ui.job(

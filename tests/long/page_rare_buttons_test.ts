@@ -24,7 +24,7 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
       await cli.must(`virsh autostart $(${CREATE} ${name} --memory ${Math.floor(share * totalMiB)}MiB)`);
     }
     await problems.listed("host_overcommitted", /^Free .* virtx vm update large --memory SIZE, .* RATIO$/);
-    await problems.mends("host_overcommitted", "Edit VM", () => problems.confirm({ Memory: "64 MiB" }));
+    await problems.mends("host_overcommitted", "Edit VM", () => problems.setMemory("64 MiB"));
     await cli.must("virtx vm delete small large --storage --now --yes");
   });
 

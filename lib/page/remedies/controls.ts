@@ -22,7 +22,7 @@ import { enrollCas } from "../screens/secure_boot_note.tsx";
 import { PRUNE_UPLOADS, REKEY, rotateCa, SHARE_CA, showCa, showCpus } from "./cluster_forms.tsx";
 import { form, listButton, onHost, onVm, rowButton, screen, vmAction, vmTab } from "./kinds.ts";
 import { breakLease, register } from "./takeover_forms.ts";
-import { forgetSnapshots, keepOff, migrateWithDisks, revokeKeys, start } from "./vm_forms.ts";
+import { forgetSnapshots, keepOff, kill, migrateWithDisks, revokeKeys, start } from "./vm_forms.ts";
 import { isolate, reconnect } from "../actions/isolation_forms.ts";
 import { emptyPoolTrash } from "../objects/pool_trash.ts";
 import type { Suggestion } from "../../model/remedies/suggestions.ts";
@@ -114,7 +114,7 @@ export const CORE_CONTROLS: RemedyControls = {
     open: async () => (await import("../screens/vm_import.tsx")).importVm(),
   },
   "vm isolate": onVm("Isolate", edit, isolate),
-  "vm kill": vmAction(ACTIONS.kill),
+  "vm kill": onVm("Kill", ACTIONS.kill, kill),
   "vm migrate --copy-disks": onVm(
     "Migrate with disks",
     { ...ACTIONS.migrate, states: [Runstate.running, Runstate.poweroff] },

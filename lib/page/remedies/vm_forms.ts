@@ -37,6 +37,22 @@ export function keepOff(vm: VmRow): void {
   });
 }
 
+/** Unlike "Force off", it needs no answer from QEMU, so it also ends one that hangs. */
+export function kill(vm: VmRow): void {
+  showForm({
+    title: `Kill ${vm.name}?`,
+    action: "Kill",
+    isDangerous: true,
+    skipsDryRun: true,
+    plan: () => ({
+      call: call("DELETE /vms/{uuid}/runstate/boot", { uuid: vm.uuid, body: { force: 2 } }),
+      words: ["vm", "kill", ...vmWords([vm])],
+      effects: ["Its QEMU is ended at once. What the guest has not written to its disks is lost."],
+      done: `${vm.name} was killed.`,
+    }),
+  });
+}
+
 export function forgetSnapshots(vm: VmRow): void {
   showForm({
     title: `Forget all snapshots of ${vm.name}?`,

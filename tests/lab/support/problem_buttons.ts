@@ -6,7 +6,7 @@ import type { ProblemCode } from "../../../lib/model/problem_codes.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import type { LabDaemon } from "./lab_daemon.ts";
 import type { PageJobs } from "./page_jobs.ts";
-import { button, problemLine } from "./page_lab.ts";
+import { button, problemLine, sees } from "./page_lab.ts";
 import { assertPlainWords } from "./plain_words.ts";
 
 const TIMEOUT_MS = 90_000;
@@ -86,6 +86,14 @@ export class ProblemButtons {
     await assertPlainWords(this.ui.page);
     await submit.click();
     await submit.waitFor({ state: "detached" });
+  }
+
+  /** Gives the VM whose memory form is shown this much. */
+  async setMemory(size: string): Promise<void> {
+    const { page } = this.ui;
+    await page.locator("form input").and(page.getByLabel("Memory", { exact: true })).fill(size);
+    await this.ui.press("Save changes");
+    await sees(page, "was changed");
   }
 
   async #all(): Promise<readonly ClusterProblem[]> {

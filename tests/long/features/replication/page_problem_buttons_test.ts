@@ -56,12 +56,13 @@ Deno.test("the button of each problem of replicas and vaults ends it", async (t)
     await a.must("virtx backup job delete nightly --yes");
   });
 
-  await atA.ui.job("a twin of a VM at the other site is forced off and deleted", "/ui/", async () => {
-    const uuid = (await b.must("virtx vm get shop -o 'template={uuid}'")).trim();
+  await atA.ui.job("a twin of a VM at the other site is killed", "/ui/", async () => {
+    const uuid = await replicated("blog");
+    await a.must("virtx vm switchover blog --yes");
     const xml = `<domain type='qemu'><name>twin</name><uuid>${uuid}</uuid><memory unit='MiB'>64</memory>
       <os><type>hvm</type></os></domain>`;
     await a.must(`virtx replica delete ${uuid} --yes && echo "${xml}" > twin.xml && virsh create twin.xml`);
-    await atA.mends("vm_at_both_sites", "Force off");
+    await atA.mends("vm_at_both_sites", "Kill");
   });
 
   await atA.ui.job("a VM that a selector cannot replicate is left out", "/ui/", async () => {
