@@ -28,6 +28,8 @@ const NOT_PRESSED: Readonly<Record<string, readonly ProblemCode[]>> = {
     "reboot_failed",
     "replica_unfit",
     "replica_unverified",
+    "token_expiring",
+    "trust_expiring",
     "vault_source_silent",
     "vault_vm_silent",
   ],
