@@ -99,7 +99,11 @@ export const CORE_CONTROLS: RemedyControls = {
   "trash empty --all": listButton("Empty trash", "storage/trash"),
   "trash empty --pool": {
     label: "Empty the pool's trash",
-    open: (suggestion) => emptyPoolTrash(valueOf(suggestion, "--pool") ?? "", hostIn(suggestion)),
+    async open(suggestion) {
+      const pool = valueOf(suggestion, "--pool");
+      if (pool === undefined) go("/ui/storage/trash");
+      else await emptyPoolTrash(pool, hostIn(suggestion));
+    },
   },
   "trash list": screen("Trash", "storage/trash"),
   "trash restore": rowButton("Restore from the trash", "storage/trash", "Restore"),
