@@ -2,6 +2,7 @@
 import { VirtxError } from "../model/error.ts";
 import { msg } from "../model/message.ts";
 import type { Files } from "../posix/files.ts";
+import { release } from "../std/bytes.ts";
 import { inspectImage } from "./image.ts";
 import { QCOW2_HEADER_BYTES } from "./formats/qcow2.ts";
 
@@ -20,8 +21,8 @@ export const SECTOR_BYTES = 512;
 /** Compressed clusters are small, so several are read at once. */
 const READ_AHEAD_BYTES = 256 << 10;
 
-/** Reads a part of the image file. */
-export type ReadRange = (bytes: number, offset: number) => Promise<Uint8Array>;
+/** Reads a part of the image file, into a buffer that nobody else uses. */
+export type ReadRange = (bytes: number, offset: number) => Promise<Uint8Array<ArrayBuffer>>;
 
 /** Bytes of a disk that one file has. */
 export interface Run {
@@ -178,20 +179,25 @@ export class Qcow2Reader {
   async readInto(bytes: Uint8Array, start: number): Promise<void> {
     const readAhead = readingAhead(this.read);
     for (const { offset, length, at, compressedBytes } of await this.runs(start, start + bytes.length)) {
-      bytes.fill(0, offset - start, offset - start + length);
-      if (at === undefined) continue;
+      const part = bytes.subarray(offset - start, offset - start + length);
+      if (at === undefined) {
+        part.fill(0);
+        continue;
+      }
       if (compressedBytes !== undefined) {
         const { decompressFrame } = await import("./formats/zstd_frame.ts");
         const cluster = decompressFrame(await readAhead(compressedBytes, at), this.clusterBytes);
         if (cluster === undefined) throw unreadable();
         const skipped = offset % this.clusterBytes;
-        bytes.set(cluster.subarray(skipped, skipped + length), offset - start);
+        const data = cluster.subarray(skipped, skipped + length);
+        part.fill(0, data.length).set(data);
         continue;
       }
       const data = await this.read(length, at);
       // QEMU need not write the end of the last cluster.
       if (length - data.length >= this.clusterBytes) throw unreadable();
-      bytes.set(data, offset - start);
+      part.fill(0, data.length).set(data);
+      release(data);
     }
   }
 }
@@ -201,9 +207,9 @@ export function hasPlainTables(header: Uint8Array): boolean {
   return viewOf(header).getUint32(4) === 3 && !(viewOf(header).getBigUint64(72) & EXTENDED_L2);
 }
 
-function readingAhead(read: ReadRange): ReadRange {
+function readingAhead(read: ReadRange): (bytes: number, offset: number) => Promise<Uint8Array> {
   let start = 0;
-  let data: Uint8Array = new Uint8Array();
+  let data = new Uint8Array();
   return async (bytes, offset) => {
     if (offset < start || offset + bytes > start + data.length) {
       start = offset;

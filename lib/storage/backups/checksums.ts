@@ -75,7 +75,7 @@ export async function readChecked(
   file: string,
   bytes: number,
   offset: number,
-): Promise<Uint8Array | undefined> {
+): Promise<Uint8Array<ArrayBuffer> | undefined> {
   const first = Math.floor(offset / BLOCK_BYTES), skipped = offset % BLOCK_BYTES;
   const count = Math.ceil((skipped + bytes) / BLOCK_BYTES);
   const data = await files.readStart(file, count * BLOCK_BYTES, first * BLOCK_BYTES);

@@ -149,7 +149,7 @@ export class BackupFolding {
       if (!checksum || !await hasOwnChecksums(files, link.file, checksum).catch(ifDamaged(false))) {
         throw await integrity.condemn(link);
       }
-      const read = async (bytes: number, offset: number): Promise<Uint8Array> => {
+      const read = async (bytes: number, offset: number): Promise<Uint8Array<ArrayBuffer>> => {
         await onRead(bytes);
         if (signal.aborted) {
           throw new VirtxError("cancelled", msg`it was cancelled`, { cause: signal.reason });

@@ -2,7 +2,7 @@
 /** What a vault may ask its source. Its key is no token: it opens only these operations. */
 import type { Input, Operation } from "../../../api/pipeline/operation.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
-import { BYTES_TYPE, respond, respondJson } from "../../../http/respond.ts";
+import { BYTES_TYPE, respondAndFree, respondJson } from "../../../http/respond.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
 import { REQUEST_HEADER, RequestProgress } from "../../../peers/incoming_requests.ts";
@@ -53,7 +53,7 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
       const result = await vaults.requestsOf(vault).arrive(id)
         .busyWith(() => endpoints.onStorage(msg`read the backups`, () => handle(vaults, input, vault)));
       const response = result instanceof Uint8Array
-        ? respond(200, result as Uint8Array<ArrayBuffer>, BYTES_TYPE)
+        ? respondAndFree(result as Uint8Array<ArrayBuffer>, BYTES_TYPE)
         : respondJson(200, result ?? {});
       response.headers.set(REQUEST_HEADER, id ?? "none");
       return response;
