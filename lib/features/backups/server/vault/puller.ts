@@ -353,7 +353,7 @@ export class Puller {
       const reason = reasons[code];
       if (reason) {
         const subject = `object:vaults/${source.name}` as const;
-        health?.report(`${code} ${source.id}`, { code, subject, reason, causes: causes[code] });
+        health?.report(`${code} ${source.id}`, { code, subject, reason, causes: causes[code] ?? [] });
       } else health?.clear(`${code} ${source.id}`);
     }
     return note;
