@@ -25,7 +25,7 @@ export interface Fault {
   /** Replaces the key of the report as its cause, where several reports are news only once. */
   readonly cause?: string;
   /** For a report that sums up several objects: each of them is notified by itself, and so is its end. */
-  readonly causes?: readonly FaultCause[];
+  readonly causes?: readonly FaultCause[] | undefined;
   /** For how long it is part of normal work, such as a boot. Until then it is an unnotified warning. */
   readonly expectedMs?: number;
 }

@@ -43,6 +43,7 @@ export const QUIET_WEEK: SummaryFacts = {
   replicas: { value: [] },
   remotes: { value: [] },
   tokens: { value: [token("today", 0, 1)] },
+  joinTokens: { value: [] },
   isUnsecured: false,
   users: { value: [] },
   policy: { value: { second_factor: false } as never },
