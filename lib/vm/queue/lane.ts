@@ -11,7 +11,7 @@ const MERGE_GRACE_MS = 200;
 /** How long a free VM is kept for a reservation whose work does not arrive. */
 export const RESERVATION_MS = 30_000;
 
-/** A request may have more steps, and must not have to wait for the next scheduled backup between them. */
+/** A request may have more steps, and must not have to wait for the next scheduled copy between them. */
 const NEXT_STEP_MS = 2_000;
 
 /** Work that stands in the way of an entry. */
@@ -177,10 +177,11 @@ export class Lane {
     return this.obstructionsOf(earlier).every(({ other }) => decide(other, entry).action !== "beside");
   }
 
-  /** The request that has just ended a step, if a scheduled backup still has to wait for its next one. */
+  /** The request that has just ended a step, if a scheduled copy still has to wait for its next one. */
   #requestBefore({ kind, origin, isStep }: Entry): Entry | undefined {
     const last = this.#lastRequest;
-    if (last === undefined || kind !== "backup" || origin !== "schedule" || isStep) return undefined;
+    const mayCopy = kind === "backup" || kind === "capture";
+    if (last === undefined || !mayCopy || origin !== "schedule" || isStep) return undefined;
     return this.#isPast(last.endedAt + NEXT_STEP_MS) ? undefined : last.entry;
   }
 

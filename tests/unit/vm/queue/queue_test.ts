@@ -242,6 +242,18 @@ Deno.test("a scheduled backup does not slip in between the steps of a request th
   assert.equal(second.state, "running");
 });
 
+Deno.test("a cycle that has waited for a clone lets it remove its temporary snapshot first", async () => {
+  const scene = new Scene();
+  const clone = await scene.send("clone", "user");
+  const capture = await scene.send("capture", "schedule");
+  await clone.end();
+  const removal = await scene.send("snapshot", "user");
+  assert.equal(statesOf(removal, capture), "running waiting");
+  await removal.end();
+  await scene.pass(2_000);
+  assert.equal(capture.state, "running");
+});
+
 Deno.test("work of a cancelled operation may still undo something, but does not wait for a backup", async () => {
   const scene = new Scene();
   const signal = AbortSignal.abort(new VirtxError("cancelled", "it was cancelled"));
