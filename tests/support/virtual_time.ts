@@ -4,6 +4,7 @@ import type { Timers } from "../../lib/std/timers.ts";
 interface Task {
   readonly at: number;
   readonly order: number;
+  readonly isQuiet: boolean;
   run: (() => void) | undefined;
 }
 
@@ -21,12 +22,17 @@ export class VirtualTime implements Timers {
   #planned = 0;
   #unsettled = false;
 
+  /** @param drain waits for all promises that a task has resolved. It follows each task that is not quiet */
+  constructor(private readonly drain?: () => Promise<void>) {}
+
   now(): number {
     return this.#now;
   }
 
-  after(ms: number, run: () => void): Disposable {
-    const task: Task = { at: this.#now + Math.max(0, ms), order: this.#planned++, run };
+  /** @param mode `quiet` if the task resolves no promise */
+  after(ms: number, run: () => void, mode?: "quiet"): Disposable {
+    const isQuiet = mode === "quiet";
+    const task: Task = { at: this.#now + Math.max(0, ms), order: this.#planned++, isQuiet, run };
     this.#push(task);
     return { [Symbol.dispose]: () => task.run = undefined };
   }
@@ -45,8 +51,10 @@ export class VirtualTime implements Timers {
       if (!next || next.at > end) break;
       this.#pop();
       this.#now = next.at;
-      next.run?.();
-      if (this.#unsettled) await this.#drain();
+      if (next.run === undefined) continue;
+      next.run();
+      if (this.drain && !next.isQuiet) await this.drain();
+      else if (this.#unsettled) await this.#drain();
     }
     this.#now = end;
   }
