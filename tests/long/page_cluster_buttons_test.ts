@@ -20,6 +20,18 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
     await problems.mends("ha_frozen", "Thaw HA");
   });
 
+  await ui.job("a lack of room for a failover leads to the host that lacks it", "/ui/", async () => {
+    const totalMiB = Number(await cli.must("awk '/MemTotal/ { print int($2 / 1024) }' /proc/meminfo"));
+    await cli.must(`set -e; virtx host set virt2 --memory-reserve ${totalMiB - 16}MiB
+      virtx vm create -q web --cpu-model maximum --memory 64MiB --disk size=8MiB --host virt1 --start
+      virtx ha enable web --accept-no-watchdog`);
+    await problems.mends("ha_no_capacity", "Host settings", async () => {
+      await sees(problems.dialog, "Settings of virt2");
+      await problems.confirm({ "Memory reserve": "" });
+    });
+    await cli.must("virtx vm kill web --yes");
+  });
+
   await ui.job("a second host gets the CA", "/ui/", async () => {
     await cli.must("virtx ca set virt1 --yes");
     await problems.mends("ca_single_holder", "Share the CA");

@@ -55,6 +55,17 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cluster.daemon(1).until(uuid, Runstate.poweroff);
   });
 
+  await ui.job("a drain that has nowhere to go is given up", "/ui/", async () => {
+    await cli.must(`${CREATE} stays --memory 32MiB --start`);
+    await cli.sh("virtx host drain virt1 --yes --no-wait");
+    await problems.listed(
+      "drain_stalled",
+      /^Give up with virtx host resume virt1, or stop the remaining VMs$/,
+    );
+    await problems.mends("drain_stalled", "Exit maintenance");
+    await cli.must("virtx vm kill stays --yes");
+  });
+
   await ui.job("a receiver that is back is tested", "/ui/", async () => {
     const hostname = await addressTowards(cli.host.address);
     let status = 500;

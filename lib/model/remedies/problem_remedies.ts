@@ -21,7 +21,6 @@ const ON_SINGLE_HOST: Remedies = {
   cluster_backup_outdated: SAVE_KEYS,
   drain_stalled: msg`Give up with [virtx host resume], or stop the remaining VMs`,
   gossip_key_stale: msg`Run [virtx cluster rekey]`,
-  ha_no_capacity: msg`A single server cannot fail over; see [virtx ha status] for the VMs that expect it`,
   reboot_failed: msg`Dismiss it with [virtx cluster reboot --cancel], and reboot the server yourself`,
   secrets_unavailable: DOCTOR,
   tpm_not_mirrored: msg`Make sure that the server can write to /vms/.virtxd/tpm`,

@@ -22,6 +22,7 @@ const ONLY_IN_CLUSTERS: readonly ProblemCode[] = [
   "ca_single_holder",
   "clock_skew",
   "firewall_outdated",
+  "ha_no_capacity",
   "peer_data_invalid",
   "replication_unguarded",
   "snapshot_job_incomplete",

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { rulesOf } from "../../../model/placement_rules.ts";
-import { type Message, msg } from "../../../model/message.ts";
+import { mention, type Message, msg } from "../../../model/message.ts";
 import type { PlacementVm } from "../../../placement/facts.ts";
 import { compareIds, refusalMessage } from "../../../placement/ranking.ts";
 import { type HaParts, hostName, tooOld } from "./observe/parts.ts";
@@ -26,6 +26,7 @@ export async function reportFailoverCapacity(parts: HaParts): Promise<void> {
   using _lost = placement.close(unusable, UNUSABLE);
   const stranded: string[] = [];
   let why: Message | undefined;
+  let nearest: { readonly host: string; readonly name: string } | undefined;
   for (const vm of vms) {
     const host = placement.best(vm);
     if (host !== undefined) {
@@ -36,16 +37,21 @@ export async function reportFailoverCapacity(parts: HaParts): Promise<void> {
       obstacles.every(({ code, soft }) => soft || code === "memory" || code === "hugepages")
     );
     if (full.length > 0) stranded.push(`VM "${vm.name}"`);
+    nearest ??= full[0];
     if (!why?.text) why = refusalMessage(full, 3);
   }
-  if (stranded.length === 0) return void health.clear(CAUSE);
+  if (nearest === undefined) return void health.clear(CAUSE);
   const names = stranded.slice(0, NAMED_MAX).join(", ") +
     (stranded.length > NAMED_MAX ? ` and ${stranded.length - NAMED_MAX} more` : "");
   const reason = msg`if host ${hostName(parts, self)} fails, no other host has the memory for ${names} (${
     why ?? ""
   })`;
+  // It is another host that lacks the memory, so the settings of this one would not help.
+  const target = mention.host(nearest.name, nearest.host);
+  const remedy = msg`Stop or shrink VMs, add a host, or let host "${target}" take more with
+    [virtx host set ${target} --memory-overcommit RATIO]`;
   // One cause: which VMs would be left over changes with every placement.
-  health.report(CAUSE, { code: "ha_no_capacity", reason });
+  health.report(CAUSE, { code: "ha_no_capacity", reason, remedy });
 }
 
 /** The VMs of this host that others would restart, in the order in which they get room. */
