@@ -3,7 +3,6 @@ import { type ComponentChildren, createContext, type FunctionComponent, type JSX
 import { useContext, useLayoutEffect, useState } from "preact/hooks";
 import type { RemedySubject } from "../../model/remedies/suggestions.ts";
 import type { MessageLike } from "../../model/message.ts";
-import { withLocalTimes } from "./local_times.ts";
 
 export interface AdviceProps {
   /** A message of the server. */
@@ -32,16 +31,16 @@ export function Advice(props: AdviceProps): JSX.Element {
   useLayoutEffect(() => {
     if (!Loaded && mayAdvise(all)) load?.().then((view) => setLoaded(() => view), () => {});
   }, [all]);
-  return Loaded ? <Loaded {...props} /> : <>{props.part !== "button" && withLocalTimes(text)}</>;
+  return Loaded ? <Loaded {...props} /> : <>{props.part !== "button" && text}</>;
 }
 
 /** Shows the texts among some children as {@link Advice}. */
 export function advised(children: ComponentChildren): ComponentChildren {
   if (Array.isArray(children)) return children.map(advised);
-  if (typeof children !== "string") return children;
-  return mayAdvise(children) ? <Advice text={children} /> : withLocalTimes(children);
+  return typeof children === "string" && mayAdvise(children) ? <Advice text={children} /> : children;
 }
 
+/** Whether it may have a command, a flag or a time. */
 function mayAdvise(text: string): boolean {
-  return /[Vv]irtxd? |--/.test(text);
+  return /[Vv]irtxd? |--|\dZ| UTC/.test(text);
 }
