@@ -71,7 +71,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
         name: "host",
         value: "<host>",
         kind: "host",
-        summary: "With --pool: the host whose local pool is meant",
+        summary: "The host, for a local pool",
       },
       {
         name: "force",

@@ -29,13 +29,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if ([all, words.length > 0, pool !== undefined].filter(Boolean).length !== 1) {
     throw new VirtxError("invalid", "Specify trash entries, or use --all or --pool");
   }
-  if (pool === undefined && input.string("host") !== undefined) {
-    throw new VirtxError("invalid", "--host needs --pool");
-  }
   const cluster = await context.cluster();
-  const { items, host, where = "", gain = "" }: Selection = pool === undefined
-    ? await cluster.call("GET /trash")
-    : await inPool(cluster, pool, input.string("host"));
+  const hostRef = input.string("host");
+  const named = hostRef === undefined ? undefined : (await cluster.findHost(hostRef)).uuid;
+  const { items, host = named, where = "", gain = "" }: Selection = pool === undefined
+    ? await cluster.call("GET /trash", { query: { host: named } })
+    : await inPool(cluster, pool, named);
   const vms = await selectTrash(cluster, words.length > 0 ? words : items.map(({ id }) => id), items);
   if (vms.length === 0) {
     if (!context.options.quiet) context.err.line(`The trash${where} is empty.`);
@@ -53,10 +52,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   });
 }
 
-async function inPool(cluster: Cluster, ref: string, hostRef: string | undefined): Promise<Selection> {
+async function inPool(cluster: Cluster, ref: string, named: string | undefined): Promise<Selection> {
   const pool = await findPool(cluster, ref, (await cluster.storage()).items);
   if (!isPool(pool)) throw new VirtxError("invalid", `${ref} is a LUN, which has no trash`);
-  const [host, other] = hostRef === undefined ? hostsToAsk(pool) : [(await cluster.findHost(hostRef)).uuid];
+  const [host, other] = named === undefined ? hostsToAsk(pool) : [named];
   if (other !== undefined) {
     throw new VirtxError("invalid", `Several hosts have a local pool ${pool.name}; choose one with --host`);
   }
