@@ -248,6 +248,9 @@ async function guestTime(domain: Domain): Promise<number> {
   return Number(seconds[0]) * 1_000 + Math.floor((nanoseconds[0] ?? 0) / 1e6);
 }
 
+/** libvirt's codes for any error that the agent has answered. */
+const ANSWERED_ERRORS: readonly number[] = [ErrorCode.internalError, ErrorCode.agentCommandFailed];
+
 /**
  * Asks for each part by itself. A call for several fails if the agent lacks one of them, and a call for all
  * includes the list of disks, with which a guest can crash libvirt (`libvirt_agent_disks`).
@@ -255,8 +258,7 @@ async function guestTime(domain: Domain): Promise<number> {
 async function wholeReport(domain: Domain): Promise<AgentReport> {
   const part = (type: number): Promise<AgentReport> =>
     readGuestInfo(domain, type).catch((error) => {
-      // That is libvirt's code for any error that the agent has answered.
-      if (!isAgentRefusal(error) || error.libvirt?.code !== ErrorCode.internalError) throw error;
+      if (!isAgentRefusal(error) || !ANSWERED_ERRORS.includes(error.libvirt?.code)) throw error;
       return readAgentReport(new TypedParameters());
     });
   const { users } = await part(GuestInfoType.users);

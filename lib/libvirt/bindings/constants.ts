@@ -21,6 +21,8 @@ export const ErrorCode = {
   agentUnsynced: 97,
   /** Since libvirt 11.2. */
   agentCommandTimeout: 112,
+  /** Since libvirt 11.2. Before, it was `internalError`. */
+  agentCommandFailed: 113,
 } as const;
 
 /** virErrorDomain: the part of libvirt that reports an error. */
