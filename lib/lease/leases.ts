@@ -421,6 +421,10 @@ export class Leases implements Disposable {
     if (own?.proof !== undefined && own.generation >= generation) return { id, generation, state: "left" };
     const [host] = await engine.hosts(id);
     // sanlock reads the hosts only when it renews. So it knows none right after a join, as after a reboot.
+    if ((host?.generation ?? 0) < generation && own?.generation === generation) {
+      const place = await engine.place();
+      if (place?.phase === "joined" && place.id === id) return { id, generation, state: "live" };
+    }
     if (host === undefined) return { id, generation, state: (await recorded())?.state ?? "unknown" };
     if (host.generation < generation) return { id, generation, state: "unknown" };
     return { id, generation, state: host.generation > generation ? "left" : host.state };
