@@ -147,7 +147,8 @@ const DEFECTS = {
     summary: "A merge or mirror can deadlock QEMU",
     versions: [{ from: "8.2", before: "8.2.3" }],
     consequence: "The guest hangs, and has to be killed.",
-    handling: "virtxd cannot prevent it, and reports the QEMU as hung.",
+    handling: "virtxd cannot prevent it, and reports the QEMU as hung. On these versions, the backup of a " +
+      "replicated VM takes no temporary snapshot, so its replica waits.",
     remedy: "Upgrade QEMU before you delete snapshots of running VMs or move their disks.",
     references: ["caused by 004915a96a", "fixed by ae5a40e858"],
   },

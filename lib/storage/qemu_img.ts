@@ -244,7 +244,14 @@ export class QemuImg {
     signal?: AbortSignal,
   ): Promise<void> {
     const bases = [content, ...content.bases ?? []];
-    const overlay = { ...content, file: path, format: "qcow2", remote: undefined, bases } as const;
+    const overlay = {
+      ...content,
+      file: path,
+      format: "qcow2",
+      remote: undefined,
+      isUnlocked: false,
+      bases,
+    } as const;
     const reads = ranges.flatMap(({ offset, length }) => ["-c", `read -q ${offset} ${length}`]);
     const args = ["-C", "-t", "writeback", ...reads, "-c", "flush", opened(overlay)];
     const program = this.#program.replace(/img$/, "io"), maxMiB = content.bytes / 2 ** 20;
@@ -534,14 +541,16 @@ function sizeOf({ sizeMiB }: NewImage): string {
  */
 function opened(content: Content, first: number = 0): string {
   const node = [content, ...content.bases ?? []].reduceRight<object | null>(
-    (below, { file: filename, format, part, remote, isDevice }, at) => {
+    (below, { file: filename, format, part, remote, isDevice, isUnlocked }, at) => {
       // The path of a device is a link that only root can change.
       const device = isDevice ? { driver: "host_device", filename, cache: { direct: true } } : undefined;
       const whole = remote ?? device ?? { driver: "file", filename: theOther(first + at) };
       const file = part ? { driver: "raw", offset: part.offset, size: part.size, file: whole } : whole;
       // Otherwise QEMU takes the size of some VHDs from their geometry, which cuts off their end.
       if (format === "vpc") return { driver: format, force_size_calc: "current_size", file };
-      return { driver: format, backing: format === "qcow2" || format === "vmdk" ? below : undefined, file };
+      const backing = format === "qcow2" || format === "vmdk" ? below : undefined;
+      // The files below inherit it.
+      return { driver: format, backing, file, ...isUnlocked && { "force-share": true } };
     },
     null,
   );

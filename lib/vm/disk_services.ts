@@ -28,6 +28,10 @@ export class DiskServices implements DiskUseCases {
     new (await import("./changes/templates.ts")).Templates({ ...this.#o, liveClones: this.liveClones })
   );
   readonly space = once(async () => new (await import("./disk_space.ts")).DiskSpace(this.#o));
+  readonly temporarySnapshots = once(async () => {
+    const snapshots = await this.snapshots();
+    return new (await import("./snapshots/temporary.ts")).TemporarySnapshots({ ...this.#o, snapshots });
+  });
   readonly liveClones = once(async () => {
     const snapshots = await this.snapshots();
     return new (await import("./snapshots/live_clones.ts")).LiveClones({ ...this.#o, snapshots });

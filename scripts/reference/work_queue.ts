@@ -20,6 +20,7 @@ const RUNNING: Readonly<Record<WorkKind, string | undefined>> = {
   "backup-store": "A backup that no longer needs it",
   prune: "The deletion or fold of a backup",
   clone: "A clone, export or template of the running VM",
+  "clone-store": "The same, once it has its temporary snapshot",
   stream: "The background copy of a live restore or import",
   migration: "A migration",
   workflow: undefined,
@@ -68,7 +69,7 @@ export function workQueuePage(): string {
     "## Requests",
     verdicts(REQUESTED, "user"),
     [
-      "- **runs:** it begins at once. A stop or kill also ends a backup, since it ends the guest.",
+      "- **runs:** it begins at once. A stop or kill also ends a backup that QEMU is copying.",
       `- **waits:** for up to ${LOCK_TIMEOUT_MS / 1_000} s, and then it fails with \`vm_busy\`.`,
       "- **busy:** it fails with `vm_busy` at once.",
       "- **refused:** it fails at once, even with `Prefer: wait-if-busy`.",

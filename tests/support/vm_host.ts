@@ -163,6 +163,7 @@ export class VmHost implements AsyncDisposable {
       const backupService = new BackupService({
         ...vms.primitives,
         index: vms.index,
+        hooks,
         backupServices: forBackups,
         sockets: `${shared.root}/nbd-${monitor.uuid.slice(-8)}`,
         health: more.health,

@@ -61,6 +61,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
     const service = new BackupService({
       ...vms.primitives,
       index: vms.index,
+      hooks,
       backupServices: clusterServices(host),
       sockets: `${host.context.directories.run}/${host.core.hostUuid}.pull`,
       hypervisor,

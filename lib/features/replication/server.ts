@@ -74,6 +74,10 @@ export const replicationFeature: ServerFeature<LazyReplicator> = {
         await (await replicator()).requireRightToStart(vm, cannot);
       }
     });
+    hooks.replicationIntervalS = (vm) => {
+      const record = replications.cached.get(vm);
+      return record?.role === "source" ? record.settings.every : undefined;
+    };
     hooks.diskCleanups.push({
       isNeeded: (xml) => readMark(xml, "replicated")?.includes('"isStaging":true') ?? false,
       run: async (vm) => await (await replicator()).recoverStaging(vm),

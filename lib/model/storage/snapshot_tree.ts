@@ -36,7 +36,7 @@ export interface SnapshotRecord {
   readonly layers: Readonly<Record<string, string>>;
   /** The disks that keep it themselves, under its {@link nativeName}. */
   readonly volumes?: readonly string[] | undefined;
-  /** It only serves a clone. Any host deletes it once that has ended. */
+  /** It only serves a clone or backup. Any host deletes it once that has ended. */
   readonly isTemporary?: true | undefined;
   readonly job?: SnapshotMaker | undefined;
   /** Identifies the file with its definition and TPM state. */

@@ -17,6 +17,8 @@ export interface Content {
   readonly verify?: (signal?: AbortSignal) => Promise<void>;
   /** Keeps these files from being replaced. QemuImg holds them while it reads. */
   readonly hold?: () => Promise<AsyncDisposable>;
+  /** Reads it and its bases without locking writers out. The caller finds out whether they have changed. */
+  readonly isUnlocked?: boolean | undefined;
 }
 
 /** The same for a format that virtxd can measure. */

@@ -154,6 +154,8 @@ export class VmHooks {
   teams: () => readonly User[] = () => [];
   /** The name of another cluster's VM that this host works on, as a vault does in its drills. */
   foreignVmName: (vm: string) => string | undefined = () => undefined;
+  /** The seconds between the replication cycles of a VM. Undefined unless this cluster sends it. */
+  replicationIntervalS: (vm: string) => number | undefined = () => undefined;
   networks: ManagedNetworks | undefined;
   planImport: ((request: ImportRequest) => Promise<GuestImport>) | undefined;
   adoption: (() => Promise<DiskAdoption>) | undefined;

@@ -23,6 +23,7 @@ export interface Blocker extends WorkLabel {
 }
 
 const BACKUP = { name: "a backup", activity: msg`it is being backed up` };
+const CLONE = { name: "a clone", activity: msg`it is being cloned` };
 const CYCLE = { name: "a replication cycle", activity: msg`it is being replicated` };
 
 const LABELS: Partial<Record<WorkKind, WorkLabel>> = {
@@ -31,7 +32,8 @@ const LABELS: Partial<Record<WorkKind, WorkLabel>> = {
   capture: CYCLE,
   staging: CYCLE,
   replication: CYCLE,
-  clone: { name: "a clone", activity: msg`it is being cloned` },
+  clone: CLONE,
+  "clone-store": CLONE,
   merge: { name: "a merge of snapshots", activity: msg`its snapshots are being merged` },
   stream: { name: "the background copy of its disks", activity: STILL_STREAMING },
   migration: { name: "a migration", activity: msg`it is migrating` },

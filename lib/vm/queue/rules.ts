@@ -29,6 +29,8 @@ const LOCK_FREE_KINDS = [
   "backup-store",
   /** A clone, export or template of a running VM. */
   "clone",
+  /** One that only reads from its temporary snapshot. */
+  "clone-store",
   /** A replication cycle that copies many changes with libvirt's backup job. */
   "staging",
   /** Deletes or folds a backup. */
@@ -55,7 +57,9 @@ const LOCK_FREE_KINDS = [
 export type WorkKind = typeof LOCKING_KINDS[number] | typeof LOCK_FREE_KINDS[number];
 
 /** The kinds that copy the disks without the lock. Layers and bitmaps must not change meanwhile. */
-export const COPIES: readonly WorkKind[] = ["backup", "backup-store", "clone", "staging"];
+export const COPIES: readonly WorkKind[] = ["backup", "backup-store", "clone", "clone-store", "staging"];
+/** Those of them that leave libvirt's backup job to a replication cycle. */
+const WITHOUT_JOB: readonly WorkKind[] = ["backup-store", "clone-store"];
 
 /** Who asks: a request, virtxd itself (HA, autostart), or a schedule and other work that can wait. */
 export type Origin = "user" | "system" | "schedule";
@@ -109,6 +113,7 @@ export function decide(running: Work, arriving: Work): Verdict {
     case "backup":
     case "backup-store":
     case "clone":
+    case "clone-store":
     case "staging":
       return behindCopy(running, arriving);
     case "stream":
@@ -158,8 +163,9 @@ function behindCopy(running: Work, arriving: Work): Verdict {
       return isDryRun ? BESIDE : interrupt("copy", kind === "migrate");
     case "capture":
     case "staging":
-      return running.kind === "backup-store" ? BESIDE : waitOrRefuse("copy", arriving);
+      return WITHOUT_JOB.includes(running.kind) ? BESIDE : waitOrRefuse("copy", arriving);
     case "backup-store":
+    case "clone-store":
       return running.kind === "staging" ? BESIDE : waitOrRefuse("copy", arriving);
     case "prune":
       return running.kind === "backup" || running.kind === "backup-store"

@@ -54,6 +54,7 @@ interface VmPrimitives {
   readonly queue: VmQueue;
   readonly associations: VmAssociations;
   readonly freezes: Freezes;
+  readonly temporarySnapshots: DiskServices["temporarySnapshots"];
   readonly owed: OwedGuests;
   readonly changes: Pick<Changes, "apply">;
   readonly holders: VmHolders;
@@ -192,6 +193,7 @@ export function createVmService(options: VmServiceOptions): VmService {
       queue,
       associations,
       freezes: journaling.freezes,
+      temporarySnapshots: disks.temporarySnapshots,
       owed,
       holders,
       owners,

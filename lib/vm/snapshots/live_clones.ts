@@ -1,14 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isDefect } from "../../diagnostics/defect.ts";
-import { layersOver, writtenDisks } from "../../domain_xml/checks/disk_files.ts";
-import { mayBeUnfinished } from "../../domain_xml/copies/snapshots.ts";
+import { layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { jobWarning } from "../../host/exposed_vms.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
-import { errorDetail, VirtxError } from "../../model/error.ts";
 import { BACKUP_DEADLINE_S } from "../../model/storage/backup.ts";
-import type { SnapshotOptions } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
@@ -17,10 +13,9 @@ import type { ChangePlan } from "../changes/change_plan.ts";
 import type { Changes } from "../changes/changes.ts";
 import type { LiveCloning, LiveRead, TemporarySnapshot } from "../changes/clones.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
-import { LayeredVm, type LayerState } from "./layered_vm.ts";
+import { LayeredVm } from "./layered_vm.ts";
 import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
-import { checkSnapshot, takeSnapshot } from "./taking.ts";
-import { QUICK, Tidying } from "./tidying.ts";
+import { ACTIVITIES, checkTemporary, removeTemporary, takeTemporary } from "./temporary.ts";
 import { beginScratchCopy, planScratchCopy, type ScratchCopyOptions } from "./scratch_copy.ts";
 import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
@@ -30,7 +25,6 @@ import type { RunningWork } from "../queue/queue.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
 
-const ACTIVITIES = { clone: "cloned", export: "exported", template: "copied to a template" } as const;
 const NAMES = { clone: "a clone", export: "an export", template: "a template" } as const;
 
 type Options = SnapshotsOptions & ScratchCopyOptions & {
@@ -60,7 +54,7 @@ export class LiveClones implements LiveCloning {
       DRY_RUN,
       async (vm) => {
         if (sources.some(lacksSnapshots)) await planScratchCopy(this.o, { uuid, sources, verb });
-        else await checkSnapshot(this.o, vm, snapshotFor(await vm.read(), sources));
+        else await checkTemporary(this.o, vm, sources);
       },
     );
     // Whether an agent freezes the guest only shows in the run.
@@ -94,16 +88,17 @@ export class LiveClones implements LiveCloning {
   }
 
   async read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T> {
-    const { work, snapshots, monitor } = this.o;
+    const { work } = this.o;
     const { uuid, verb, control, purpose = "clone" } = request;
     let hasBegun = false;
-    const copy = async ({ signal: stopped }: RunningWork): Promise<T> => {
+    const copy = async (running: RunningWork): Promise<T> => {
       hasBegun = true;
       const risk = await this.#risk(uuid, request.sources);
       if (risk) control?.warn(risk);
-      const signal = alsoAbortedBy(control?.signal, stopped);
+      const signal = alsoAbortedBy(control?.signal, running.signal);
       if (request.sources.some(lacksSnapshots)) return await this.#readScratchCopy(request, signal, task);
       const snapshot = await this.#locked(uuid, verb, {}, (vm) => this.#take(vm, request));
+      running.changeKind("clone-store");
       return await task({ ...snapshot, signal });
     };
     try {
@@ -115,12 +110,7 @@ export class LiveClones implements LiveCloning {
         copy,
       );
     } finally {
-      if (hasBegun && mayBeUnfinished(monitor.domain(uuid)?.xml)) {
-        await snapshots.tidy(uuid).catch((error) => {
-          if (isDefect(error)) throw error;
-          control?.warn(msg`the original's temporary snapshot is removed later: ${errorDetail(error)}`);
-        });
-      }
+      if (hasBegun) await removeTemporary(this.o, uuid, msg`the original's temporary snapshot`, control);
     }
   }
 
@@ -155,41 +145,19 @@ export class LiveClones implements LiveCloning {
     return allowsFreeze(await this.o.hypervisor.definition(uuid)) ? safe(NOT_FROZEN) : undefined;
   }
 
-  async #take(
-    vm: LayeredVm,
-    { sources, verb, purpose, control, onSnapshot }: LiveRead,
-  ): Promise<Omit<TemporarySnapshot, "signal">> {
-    const { contents, disks } = this.o.storage;
-    const state = await new Tidying(this.o, vm).prepare(QUICK),
-      options = snapshotFor(state, sources, purpose);
-    await takeSnapshot(this.o, vm, state, { ...options, isTemporary: true }, undefined, control);
-    await onSnapshot?.();
-    const { tree } = await vm.read(), snapshot = tree.snapshots.find(({ name }) => name === options.name);
-    if (snapshot === undefined) throw new VirtxError("conflict", msg`other tools have changed it meanwhile`);
-    if (snapshot.consistency === "crash") await this.#warnOfCrashConsistency({ uuid: vm.uuid, control });
-    const chains = new Map(
-      Object.entries(snapshot.layers).map(([disk, id]) => [disk, trees.chainOf(tree, { disk, id })]),
-    );
+  async #take(vm: LayeredVm, request: LiveRead): Promise<Omit<TemporarySnapshot, "signal">> {
+    const { record, chains, check } = await takeTemporary(this.o, vm, request);
+    if (record.consistency === "crash") await this.#warnOfCrashConsistency(request);
     const sourceOf: TemporarySnapshot["sourceOf"] = async (source) => {
       const chain = chains.get(source);
       if (chain) return { layers: chain.slice(0, -1) };
-      if (!snapshot.volumes?.includes(source)) return {};
-      const native = await disks.native(source), { physicalMiB } = await native.content(source);
-      const content = await native.snapshots.content(source, trees.nativeName(snapshot));
+      if (!record.volumes?.includes(source)) return {};
+      const native = await this.o.storage.disks.native(source),
+        { physicalMiB } = await native.content(source);
+      const content = await native.snapshots.content(source, trees.nativeName(record));
       return { staged: { ...content, physicalMiB } };
     };
-    // virsh, or a host that has taken the VM over, may merge into these files.
-    const stamp = async (): Promise<string> =>
-      (await Promise.all([...chains.values()].flat().map((file) => contents.stamp(file)))).join();
-    const before = await stamp();
-    return {
-      sourceOf,
-      check: async () => {
-        if (await stamp() === before) return;
-        const why = msg`its snapshot changed while it was copied; try again`;
-        throw new VirtxError("conflict", msg`Cannot ${this.o.vms.what(vm.uuid, verb)}: ${why}`);
-      },
-    };
+    return { sourceOf, check };
   }
 
   async #locked<T>(uuid: string, verb: string, mode: Mode, task: (vm: LayeredVm) => Promise<T>): Promise<T> {
@@ -203,18 +171,4 @@ export class LiveClones implements LiveCloning {
 
 function lacksSnapshots(path: string): boolean {
   return supports(path, "copy") && !supports(path, "snapshot");
-}
-
-/** A snapshot of only the disks that are copied. */
-function snapshotFor(
-  { xml, live = xml }: LayerState,
-  sources: readonly string[],
-  purpose: LiveRead["purpose"] = "clone",
-): SnapshotOptions {
-  return {
-    name: `${purpose}-${crypto.randomUUID().slice(0, 8)}`,
-    description: `Temporary, while it is being ${ACTIVITIES[purpose]}`,
-    memory: false,
-    exclude: [...writtenDisks(xml), ...writtenDisks(live)].filter((path) => !sources.includes(path)),
-  };
 }

@@ -384,7 +384,9 @@ export class Snapshots implements SnapshotUseCases {
       const snapshot = find(tree, name);
       mode.guard?.check(trees.named(tree).map(labelsOf));
       const { name: newName = name, description = snapshot.description } = labels;
-      if (snapshot.isTemporary) throw new VirtxError("conflict", msg`snapshot "${name}" belongs to a clone`);
+      if (snapshot.isTemporary) {
+        throw new VirtxError("conflict", msg`snapshot "${name}" belongs to a clone or backup`);
+      }
       if (newName !== name && trees.named(tree).some((one) => one.name === newName)) {
         throw new VirtxError("duplicate", msg`it already has a snapshot "${newName}"`);
       }

@@ -26,6 +26,8 @@ const CODE = DROP_STALE_CODE +
 const TIMER_DIVISOR = "b080e640";
 const FAST_TIMER_DIVISOR = "b040e640";
 const STRIDE_BYTES = 64 * 1024;
+/** How many writes after its instant an image is searched for. */
+const BEYOND = 1_000;
 
 /** A QEMU that virtxd cannot test, and so has to treat like one that loses writes. */
 const WRAPPER = "/usr/local/bin/qemu-wrapper";
@@ -140,6 +142,18 @@ export class NumberingGuest {
     return copy;
   }
 
+  /**
+   * Requires that an image is the first disk at an instant between two values of {@link acknowledged}.
+   * @param image an argument for qemu-io on the host of `desk`
+   */
+  async checkImage(desk: CliHost, image: string, earliest: number, latest: number): Promise<void> {
+    const present = await numbersIn(desk, image, latest + BEYOND);
+    const last = Math.max(0, ...present);
+    // One write may have been under way.
+    assert.ok(last <= latest + 1, `${image} has write ${last}, from after write ${latest}`);
+    this.#requireAll(image, present, Math.max(earliest, last));
+  }
+
   /** A shell expression for the file that the guest writes to. */
   get top(): string {
     return this.#topOf("vda");
@@ -151,23 +165,11 @@ export class NumberingGuest {
 
   async #numbersOnDisks(count: number): Promise<ReadonlyMap<string, ReadonlySet<number>>> {
     const disks = new Map<string, ReadonlySet<number>>();
-    for (const target of this.targets) disks.set(target, await this.#numbersOnDisk(target, count));
-    return disks;
-  }
-
-  /** Those of 1 to `count` that are in their sectors. */
-  async #numbersOnDisk(target: string, count: number): Promise<ReadonlySet<number>> {
-    const top = this.#topOf(target);
-    const dump = await this.desk.must(
-      `top=${top}; seq -f 'read -v %.0f 4' ${STRIDE_BYTES} ${STRIDE_BYTES} ${count * STRIDE_BYTES} |
-        qemu-io -r -U -f \${top##*.} $top`,
-    );
-    const present = new Set<number>();
-    for (const [, offset = "", bytes = ""] of dump.matchAll(/([\da-f]{8,}): +((?:[\da-f]{2} ){4})/g)) {
-      const number = Number.parseInt(bytes.split(" ").reverse().join(""), 16);
-      if (number * STRIDE_BYTES === Number.parseInt(offset, 16)) present.add(number);
+    for (const target of this.targets) {
+      const top = this.#topOf(target);
+      disks.set(target, await numbersIn(this.desk, `-f $(top=${top}; echo \${top##*.} $top)`, count));
     }
-    return present;
+    return disks;
   }
 
   #requireAll(target: string, present: ReadonlySet<number>, count: number): void {
@@ -191,4 +193,19 @@ export class NumberingGuest {
       `virsh dumpxml ${this.uuid} | sed 's#<emulator>.*<#<emulator>${WRAPPER}<#' | virsh -q define /dev/stdin`,
     );
   }
+}
+
+/** Those of 1 to `count` that are in their sectors. @param image the arguments that name it for qemu-io */
+async function numbersIn(desk: CliHost, image: string, count: number): Promise<ReadonlySet<number>> {
+  const dump = await desk.must(
+    `seq -f 'read -v %.0f 4' ${STRIDE_BYTES} ${STRIDE_BYTES} ${
+      count * STRIDE_BYTES
+    } | qemu-io -r -U ${image}`,
+  );
+  const present = new Set<number>();
+  for (const [, offset = "", bytes = ""] of dump.matchAll(/([\da-f]{8,}): +((?:[\da-f]{2} ){4})/g)) {
+    const number = Number.parseInt(bytes.split(" ").reverse().join(""), 16);
+    if (number * STRIDE_BYTES === Number.parseInt(offset, 16)) present.add(number);
+  }
+  return present;
 }

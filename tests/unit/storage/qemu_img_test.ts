@@ -221,3 +221,38 @@ Deno.test("a chain of 32 images of 10 TiB is copied within the limits", async ()
   });
   await run("qemu-io", "-c", "read -P 7 9T 64k", dir.at("to"));
 });
+
+Deno.test("unlocked content is copied and compared in every way without keeping a writer out", async () => {
+  await using dir = await TempDir.create();
+  const options = { program: "qemu-img", concurrency: 1, timeoutMs: 60_000, log: silentLogger };
+  const qemuImg = new QemuImg({ ...options, files: new LocalFiles() });
+  const bytes = 2 ** 20;
+  const image = async (name: string) => {
+    await run("qemu-img", "create", "-q", "-f", "qcow2", dir.at(name), String(bytes));
+    return { file: dir.at(name), format: "qcow2", bytes, physicalMiB: 1 } as const;
+  };
+  const base = await image("base");
+  await run("qemu-io", "-c", "write -q -P 7 0 64k", base.file);
+  const locked = { ...await image("top"), bases: [base] };
+  const content = { ...locked, isUnlocked: true };
+  const writer = new Deno.Command("qemu-io", { args: [base.file], stdin: "piped", stdout: "piped" }).spawn();
+  const prompt = writer.stdout.getReader();
+  try {
+    await prompt.read();
+    await assert.rejects(qemuImg.isIdentical(locked, locked), { code: "disk_in_use" });
+    const filled = await image("filled");
+    await qemuImg.fill(content, { path: filled.file, format: "qcow2", maxMiB: 1 });
+    const compressed = await image("compressed");
+    await qemuImg.compress(content, { path: compressed.file, isIncrement: false, isOrdered: true });
+    const ranges = await image("ranges");
+    await qemuImg.copyRanges(content, ranges.file, [{ offset: 0, length: 2 ** 16 }]);
+    for (const copy of [filled, compressed, ranges]) {
+      assert.ok(await qemuImg.isIdentical(copy, content), copy.file);
+    }
+    assert.equal(await qemuImg.isIdentical(await image("empty"), content), false);
+  } finally {
+    await writer.stdin.close();
+    await writer.status;
+    await prompt.cancel();
+  }
+});

@@ -42,7 +42,6 @@ import { toMiB } from "../../../storage/image.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import { storedVmdef } from "../../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../../../vm/changes/clones.ts";
-import type { FreezeOptions } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { endGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
@@ -52,7 +51,6 @@ import {
   beginStoppedBackup,
   chargeStoppedDisks,
   planStoppedDisks,
-  type StoppedDisk,
   withUnrecordedWrites,
 } from "./stopped_backup.ts";
 import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
@@ -62,6 +60,12 @@ import type { BackupUseCases } from "./use_cases.ts";
 import type { VmAssociations } from "../../../vm/associations/associations.ts";
 import { beginReferences, ChainDiffers, compareWithDisks, isComparisonDue } from "./comparison.ts";
 import type { Images } from "../../../storage/nbd/images.ts";
+import {
+  beginSnapshotBackup,
+  planSnapshotBackup,
+  type SnapshotBackupOptions,
+  SnapshotFailed,
+} from "./snapshot_backup.ts";
 import { ChangeTracking } from "./change_tracking.ts";
 import { BackupFolds } from "./folds.ts";
 import { Restorability } from "./restorability.ts";
@@ -74,9 +78,9 @@ import { confirmRight } from "../../../access/waiting_change.ts";
 
 /**
  * Dependencies of {@link Backups}.
- * Fault points: `backup.` and `marked`, `referenced`, `begun`, `copied`, `finished`.
+ * Fault points: `backup.` and `marked`, `tracked`, `referenced`, `begun`, `copied`, `finished`.
  */
-export type BackupsOptions = OriginalOptions & FreezeOptions & {
+export type BackupsOptions = OriginalOptions & SnapshotBackupOptions & {
   readonly storage: Pick<
     Storage,
     | "backups"
@@ -109,6 +113,14 @@ type Request = BackupOptions & Pick<GuestBackupPlan, "fullEvery" | "compareEvery
   readonly isOffsite?: boolean;
   readonly mustStage?: boolean | undefined;
 };
+
+/** What the attempts at one backup share. */
+interface Run {
+  readonly running: RunningWork;
+  readonly signal: AbortSignal;
+  /** Whether one of them has tried to read from a temporary snapshot. */
+  snapshot: "none" | "taken" | "failed";
+}
 
 /** `refusal` is why a restore would refuse its definition. */
 type VerifiedBackup = Backup & { readonly refusal?: string | undefined };
@@ -192,29 +204,21 @@ export class Backups implements BackupUseCases {
   }
 
   async take(uuid: string, request: Request, control?: OperationControl): Promise<Backup> {
-    const { vms, work, queue, store, log } = this.#o;
+    const { vms, work, store, log } = this.#o;
     const what = vms.what(uuid, "back up");
-    const run = async ({ signal: stopped }: RunningWork) => {
+    const options = { kind: "backup", deadlineMs: 1_000 * request.deadline } as const;
+    const backup = await work.queued(uuid, "back up", options, async (running) => {
+      const signal = alsoAbortedBy(control?.signal, running.signal, work.closing);
+      const run: Run = { running, signal, snapshot: "none" };
       try {
-        const signal = alsoAbortedBy(control?.signal, stopped, work.closing);
-        return await this.#copy(uuid, request, signal, control).catch((error) => {
-          const { cause } = Object(error);
-          if (!(cause instanceof ChainDiffers)) throw error;
-          log.warn("backups differ from their disk", { vm: uuid, reason: cause.message });
-          control?.warn(msg`${errorDetail(cause)}, so it was copied in full`);
-          return this.#copy(uuid, { ...request, compareEvery: undefined }, signal, control);
-        });
+        return await this.#copyOrRepeat(uuid, request, run, control);
       } finally {
         await this.#room.release(uuid);
-        await queue.locked(uuid, () => this.close(uuid)).catch((error) =>
+        await this.#end(uuid, run, control).catch((error) =>
           logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
         );
       }
-    };
-    const backup = await work.queued(uuid, "back up", {
-      kind: "backup",
-      deadlineMs: 1_000 * request.deadline,
-    }, run);
+    });
     const { pool, name } = backup;
     log.info("VM backed up", { vm: uuid, pool, name });
     // Nobody waits for a scheduled backup, so that one looks for missing files in all older ones.
@@ -451,12 +455,45 @@ export class Backups implements BackupUseCases {
     });
   }
 
-  async #copy(
+  /** The merge is part of the backup, or the next one could begin first and add its own layer. */
+  async #end(uuid: string, run: Run, control?: OperationControl): Promise<void> {
+    const { work, temporarySnapshots } = this.#o;
+    await lockDisks(run);
+    await this.close(uuid);
+    // Whoever has interrupted it goes first. The recovery then merges, on whichever host has the VM.
+    if (run.snapshot === "none" || run.running.signal.aborted || work.isClosing) return;
+    await (await temporarySnapshots()).remove(uuid, run.running, control);
+  }
+
+  /** Begins again if the increments differ from their disk, or if no snapshot can be read. */
+  async #copyOrRepeat(
     uuid: string,
     request: Request,
-    signal: AbortSignal,
+    run: Run,
     control?: OperationControl,
   ): Promise<StoredBackup> {
+    const { log } = this.#o;
+    try {
+      return await this.#copy(uuid, request, run, control);
+    } catch (error) {
+      const { cause } = Object(error);
+      if (cause instanceof ChainDiffers) {
+        log.warn("backups differ from their disk", { vm: uuid, reason: cause.message });
+        control?.warn(msg`${errorDetail(cause)}, so it was copied in full`);
+        await lockDisks(run);
+        run.running.changeKind("backup");
+        return await this.#copyOrRepeat(uuid, { ...request, compareEvery: undefined }, run, control);
+      }
+      if (!(cause instanceof SnapshotFailed)) throw error;
+      log.warn("cannot back a VM up from a snapshot", { vm: uuid, reason: cause.message });
+      control?.warn(errorDetail(cause));
+      run.snapshot = "failed";
+      return await this.#copyOrRepeat(uuid, request, run, control);
+    }
+  }
+
+  async #copy(uuid: string, request: Request, run: Run, control?: OperationControl): Promise<StoredBackup> {
+    const { signal } = run;
     const { hypervisor, storage, store, vms, work, holders, clock, fault } = this.#o;
     const verb = "back up", cannot = msg`Cannot ${vms.what(uuid, verb)}`;
     const original = await hypervisor.isActive(uuid) ? undefined : await Original.read(this.#o, uuid, verb);
@@ -466,19 +503,29 @@ export class Backups implements BackupUseCases {
         await holders.require(uuid, verb);
         return await onStorage(cannot, task);
       }, { signal });
-    const begin = async (plan: GuestBackupPlan, stopped: readonly StoppedDisk[] = []) => {
-      const begun = original
-        ? await beginStoppedBackup(this.#o, plan, original, stopped, control)
-        : await beginLiveBackup(this.#o, plan, control);
-      // A guest has a CPU of its host in the place of host-model.
+    const begin = async (plan: GuestBackupPlan, start = () => beginLiveBackup(this.#o, plan, control)) => {
+      // A guest has a CPU of its host in the place of host-model. A temporary snapshot must not be saved.
       const xml = await hypervisor.definition(uuid);
+      const begun = await start();
       await saveMachineState(storage, plan.place, xml, original === undefined, control);
       return { begun, xml };
     };
     const { plan, references, started } = await underLock(async () => {
-      const plan = await this.#planAndMark(uuid, request, original, control);
-      const references = original ? undefined : await beginReferences(this.#o, plan, control);
-      return { plan, references, started: references || original ? undefined : await begin(plan) };
+      const plan = {
+        ...await this.#planAndMark(uuid, request, original, control),
+        onJobEnded: () => run.running.changeKind("backup-store"),
+      };
+      if (original) return { plan };
+      const disks = run.snapshot === "failed" ? undefined : await planSnapshotBackup(this.#o, plan, control);
+      if (disks) {
+        run.snapshot = "taken";
+        return {
+          plan,
+          started: await begin(plan, () => beginSnapshotBackup(this.#o, plan, disks, signal, control)),
+        };
+      }
+      const references = await beginReferences(this.#o, plan, control);
+      return { plan, references, started: references ? undefined : await begin(plan) };
     });
     const { id, place } = plan;
     if (references) {
@@ -490,7 +537,9 @@ export class Backups implements BackupUseCases {
       return await withUnrecordedWrites(this.#o, plan, disks, signal);
     });
     const { begun, xml } = started ?? await underLock(async () => {
-      if (stopped) return await begin(plan, stopped);
+      if (stopped) {
+        return await begin(plan, () => beginStoppedBackup(this.#o, plan, original, stopped, control));
+      }
       const live = await hypervisor.liveXml(uuid);
       if (String(writtenDisks(live)) !== String(writtenDisks(plan.live))) {
         throw new VirtxError("conflict", msg`its disks have changed meanwhile`);
@@ -498,13 +547,11 @@ export class Backups implements BackupUseCases {
       return await begin({ ...plan, live });
     });
     const taken = clock();
-    return await onStorage(cannot, async () => {
-      await fault?.("backup.begun");
-      await this.#room.watching(place, begun.ended, signal);
-      await fault?.("backup.copied");
+    const complete = async (signal: AbortSignal): Promise<StoredBackup> => {
       const { consistency } = begun;
       const vmdef = storableDefinition(xml);
       const compared = await compareWithDisks(this.#o, plan, begun, references?.copies ?? [], signal);
+      await begun.requireUnchanged?.();
       const disks = compared.map((disk) => ({
         ...disk,
         id: allDisks(vmdef).find(({ path }) => path === disk.path)?.id,
@@ -515,7 +562,7 @@ export class Backups implements BackupUseCases {
       if (omittedFiles.length > 0) {
         control?.warn(msg`the backup is partial: it lacks ${safe(omittedFilesText(omittedFiles))}`);
       }
-      const backup = await store.finish(
+      return await store.finish(
         place,
         {
           ...manifest,
@@ -529,6 +576,13 @@ export class Backups implements BackupUseCases {
         },
         signal,
       );
+    };
+    return await onStorage(cannot, async () => {
+      await fault?.("backup.begun");
+      await this.#room.watching(place, begun.ended, signal, begun.watch);
+      await fault?.("backup.copied");
+      const backup =
+        await (begun.watch ? this.#room.watching(place, complete, signal, begun.watch) : complete(signal));
       await fault?.("backup.finished");
       return backup;
     });
@@ -655,6 +709,11 @@ export class Backups implements BackupUseCases {
     });
     return content?.physicalMiB ?? toMiB(bytes);
   }
+}
+
+/** Takes the VM's lock for the backup, once no replication cycle has libvirt's backup job. */
+function lockDisks({ running }: Run): Promise<void> {
+  return running.requeue("snapshot");
 }
 
 /** Whether it is an increment that versions up to 0.5 would have made in full. */

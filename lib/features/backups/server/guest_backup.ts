@@ -29,15 +29,13 @@ import type { Storage } from "../../../storage/host/storage.ts";
 import { abortBackupJob, backupJobCheck, backupJobEnded } from "../../../vm/guest/backup_job.ts";
 import type { FreezeOptions, FreezeOutcome } from "../../../vm/guest/freezes.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import { diskRatesMiB } from "../model/job_duration.ts";
 import { planStages, type StagedDisk, type StagingRules } from "./staging.ts";
 import { FOLDED_CHAIN_MAX } from "../../../model/storage/backup.ts";
 import { readGrowth } from "../../../domain_xml/copies/grown_disks.ts";
 import { readMerges } from "../../../domain_xml/copies/merged_bitmaps.ts";
 import { version2Advice } from "../../../model/storage/qcow2_version.ts";
 import { isHostFile } from "../../../model/storage/disk_ref.ts";
-
-/** The least bytes per second of a limited disk, so that a small one beside a huge one still advances. */
-const SLOWEST = 2 ** 20;
 
 export type GuestBackupOptions = FreezeOptions & {
   readonly hypervisor: Hypervisor;
@@ -48,7 +46,19 @@ export type GuestBackupOptions = FreezeOptions & {
 /** A disk as the manifest will have it, before its file is measured. */
 export type PlannedBackupDisk = Omit<Manifest["disks"][number], "length" | "physical">;
 
-type Source = StagedDisk & Omit<CopiedDisk, "file"> & { readonly base: string | undefined };
+/** How a disk of a guest is going to be copied. */
+export type Source = StagedDisk & Omit<CopiedDisk, "file"> & Pick<DiskBase, "base" | "bitmapFiles"> & {
+  /** What the bitmap marks, with what the guest has discarded. Undefined for a full copy. */
+  readonly changedMiB: number | undefined;
+};
+
+/** `disks` and `sources` are in the same order. */
+export interface GuestDisks {
+  readonly disks: readonly PlannedBackupDisk[];
+  readonly sources: readonly Source[];
+  /** Those that begin with this backup. */
+  readonly checkpoints: readonly DiskCheckpoint[];
+}
 
 /** What the copy of a disk builds on, or why it has to be complete. */
 export interface DiskBase extends Partial<Pick<PlannedBackupDisk, "parent" | "why">> {
@@ -56,6 +66,8 @@ export interface DiskBase extends Partial<Pick<PlannedBackupDisk, "parent" | "wh
   readonly base?: string | undefined;
   /** The checkpoint that began with that backup. */
   readonly since?: string | undefined;
+  /** For the increment of a file: those that have a part of its bitmap. Without them, it is compared. */
+  readonly bitmapFiles?: readonly string[] | undefined;
   readonly counts?: Pick<PlannedBackupDisk, "increments" | "uncompared"> | undefined;
 }
 
@@ -93,15 +105,13 @@ export interface GuestBackupPlan extends StagingRules {
   readonly bandwidthMiB?: number | undefined;
   /** Runs `begin` at the instant that the backup shows. Default: with the file systems frozen. */
   readonly atInstant?: (begin: () => Promise<void>) => Promise<FreezeOutcome>;
+  /** Called once the backup no longer needs libvirt's backup job, of which a guest has only one. */
+  readonly onJobEnded?: () => void;
   readonly dataMiB: (disk: PlannedBackupDisk) => Promise<number>;
 }
 
-/** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
-export async function beginGuestBackup(
-  o: GuestBackupOptions,
-  plan: GuestBackupPlan,
-  control?: OperationControl,
-) {
+/** Decides how each disk is copied. It changes nothing. Needs the VM's lock. */
+export async function planGuestDisks(o: GuestBackupOptions, plan: GuestBackupPlan): Promise<GuestDisks> {
   const { hypervisor, store } = o;
   const { place, id, live, paths } = plan;
   const images = longestChain(readXml(live, "domain", "kept"), paths);
@@ -116,7 +126,7 @@ export async function beginGuestBackup(
     // A disk that only the guest has would take the bitmap along when it leaves the VM.
     const disk = oldFile || !plan.ids.has(path) ? { ...found, tracked: undefined } : found;
     const bytes = await hypervisor.diskCapacity(place.vm, disk.target);
-    const { why = "", base, parent, since, counts }: DiskBase = oldFile
+    const { why = "", base, parent, since, bitmapFiles: parts, counts }: DiskBase = oldFile
       ? { why: version2Advice(oldFile) }
       : await baseInGuest(o, plan, found, bytes);
     const inode = disk.tracked === undefined ? undefined : await o.storage.paths.inodeOf(disk.tracked);
@@ -125,11 +135,24 @@ export async function beginGuestBackup(
     const planned = { path, bytes, parent, why, tracked: disk.tracked, inode, bitmapSuffix, ...counts };
     const pool = store.poolOf(path);
     const changed = since ? await hypervisor.backups.changedBytes(place.vm, since, disk.target) : undefined;
+    const changedMiB = changed === undefined ? undefined : changed / 2 ** 20;
     // The bitmap also has what the guest has discarded, which takes no space.
-    const mib = Math.min(await plan.dataMiB(planned), (changed ?? Infinity) / 2 ** 20);
+    const mib = Math.min(await plan.dataMiB(planned), changedMiB ?? Infinity);
     disks.push(planned);
-    sources.push({ ...disk, pool, bytes, mib, base, since, isFull: !parent });
+    sources.push({ ...disk, pool, bytes, mib, changedMiB, base, since, bitmapFiles: parts, isFull: !parent });
   }
+  return { disks, sources, checkpoints };
+}
+
+/** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
+export async function beginGuestBackup(
+  o: GuestBackupOptions,
+  plan: GuestBackupPlan,
+  control?: OperationControl,
+) {
+  const { hypervisor, store } = o;
+  const { place } = plan;
+  const { disks, sources, checkpoints } = await planGuestDisks(o, plan);
   plan.charge?.(sources.reduce((sum, { mib }) => sum + mib, 0));
   const { stages, requireReserve } = await planStages(sources, plan, (text) => control?.warn(text));
   const copied: (Source & NewBackupImage)[] = [];
@@ -144,6 +167,7 @@ export async function beginGuestBackup(
   const consistency = await (plan.atInstant?.(begin) ?? o.freezes.whileFrozen(place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
     await copyEnded(signal);
+    plan.onJobEnded?.();
     // Compressing takes longer than QEMU's copy, whose last figure would say that all is done.
     if (plan.compress) control?.follow(() => undefined);
     for (const disk of copied) await disk.unstage(signal, plan.bandwidthMiB);
@@ -158,18 +182,19 @@ async function baseInGuest(
   bytes: number,
 ): Promise<DiskBase> {
   const { hypervisor, storage } = o;
-  let lowerLayers: readonly string[] = [];
+  let parts: readonly string[] = [];
   const base = await baseOf(o, plan, disk, bytes, ({ checkpoint, files }) => {
-    lowerLayers = files.slice(1);
+    parts = files;
     return hypervisor.backups.hasTracked(plan.place.vm, checkpoint, disk.target);
   });
+  if (!base.parent) return base;
   // QEMU only combines the bitmaps of layers that have one size.
-  for (const layer of base.parent ? lowerLayers : []) {
+  for (const layer of parts.slice(1)) {
     if ((await storage.disks.measure(layer)).capacity !== bytes) {
       return { why: "it has grown since a snapshot" };
     }
   }
-  return base;
+  return { ...base, bitmapFiles: parts };
 }
 
 /** Undefined unless the plan asks for it. */
@@ -196,9 +221,8 @@ export function guestCopyWaiter(
 ): (signal: AbortSignal) => Promise<void> {
   const requireSuccess = backupJobCheck(hypervisor, place.vm, live);
   return async (signal) => {
-    const share = bandwidthMiB * 2 ** 20 / copied.reduce((sum, { bytes }) => sum + bytes, 0);
-    for (const { target, bytes } of share > 0 ? copied : []) {
-      await hypervisor.backups.limit(place.vm, target, Math.max(SLOWEST, share * bytes));
+    for (const [{ target }, rateMiB] of diskRatesMiB(copied, bandwidthMiB)) {
+      await hypervisor.backups.limit(place.vm, target, rateMiB * 2 ** 20);
     }
     await store.guard(
       place,

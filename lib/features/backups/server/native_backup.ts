@@ -30,6 +30,10 @@ export interface BegunBackup {
   readonly ended: (signal: AbortSignal) => Promise<void>;
   /** The disks that can still be read as they were at that instant, by their paths. */
   readonly snapshots?: ReadonlyMap<string, Content>;
+  /** Called every few seconds until the backup is complete. @throws VirtxError no_space, which ends it */
+  readonly watch?: () => Promise<void>;
+  /** Throws if `snapshots` have changed. Call it after the last read. */
+  readonly requireUnchanged?: () => Promise<void>;
 }
 
 interface BegunVolume {
@@ -70,6 +74,7 @@ export async function beginLiveBackup(
     copies.push(copy);
   }
   const ended = async (signal: AbortSignal): Promise<void> => {
+    if (!files) plan.onJobEnded?.();
     for (const copy of copies) await copy(signal);
   };
   return { disks, consistency, ended, snapshots: contents };

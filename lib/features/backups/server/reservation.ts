@@ -79,12 +79,16 @@ export class SpaceReservations {
     return this.#o.room.poolOf(`${pool === SHARED_ROOT ? IMAGES_ROOT : pool}/backup`);
   }
 
-  /** Runs the copy of a backup, and aborts it before its pool is full. */
-  async watching(
+  /**
+   * Runs the copy of a backup, and aborts it before its pool is full.
+   * @param watchOthers throws no_space if another pool is too full for it to go on
+   */
+  async watching<T>(
     { vm, pool }: BackupPlace,
-    copy: (signal: AbortSignal) => Promise<void>,
+    copy: (signal: AbortSignal) => Promise<T>,
     signal: AbortSignal,
-  ): Promise<void> {
+    watchOthers?: () => Promise<void>,
+  ): Promise<T> {
     const { watchMs = WATCH_MS } = this.#o;
     const full = new AbortController();
     const stop = alsoAbortedBy(signal, full.signal);
@@ -94,8 +98,9 @@ export class SpaceReservations {
       // The copy itself notices a pool that fails in another way.
       const isFull = await this.requireLeft(floor, pool).then(() => false, isNoSpace);
       if (isFull) full.abort(new VirtxError("no_space", msg`pool ${pool} is almost full`));
+      await watchOthers?.().catch((error) => isNoSpace(error) && full.abort(error));
     }
-    await copied.catch((error) => Promise.reject(stop.aborted ? stop.reason : error));
+    return await copied.catch((error) => Promise.reject(stop.aborted ? stop.reason : error));
   }
 }
 

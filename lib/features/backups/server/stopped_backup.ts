@@ -50,8 +50,6 @@ export interface StoppedDisk extends DiskBase {
   /** The file that gets the next bitmap. */
   readonly tracked: string | undefined;
   readonly content: MeasuredContent;
-  /** For the increment of a file: those that have a part of its bitmap. Without them, it is compared. */
-  readonly bitmapFiles?: readonly string[] | undefined;
   /**
    * The space that its copy takes, or at most takes if it is compared. For the increment of a volume, that is
    * only known from its snapshot.
@@ -223,6 +221,7 @@ export async function beginStoppedBackup(
   // A later write shows in the files' times. Those may have changed just now, if they could not be kept.
   const requireUnchanged = await watchSources(o, place.vm, original.files, o.vms.what(place.vm, "back up"));
   const ended = async (signal: AbortSignal): Promise<void> => {
+    plan.onJobEnded?.();
     // A volume replaces the reservation of space with its own.
     for (const copy of [...copies, ...volumeCopies]) await copy(signal);
     await requireUnchanged();

@@ -231,7 +231,15 @@ Deno.test("each use case meets each running work as the table says", async (t) =
   }
 
   /** libvirt's test driver has no block jobs and no slow guests, so these phases are entered by hand. */
-  const phases: WorkKind[] = ["backup-store", "staging", "stream", "migration", "shutdown", "restart"];
+  const phases: WorkKind[] = [
+    "backup-store",
+    "clone-store",
+    "staging",
+    "stream",
+    "migration",
+    "shutdown",
+    "restart",
+  ];
   const firsts = [
     ...Object.entries(activities).filter(([name]) => name !== "a kill"),
     ...[...phases, "reader" as const, "kill" as const].map((kind) => [kind, kind] as const),

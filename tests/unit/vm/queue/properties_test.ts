@@ -74,11 +74,11 @@ class Host {
         try {
           await run("change", () => this.work(STEP_MS));
           await this.work(ms / 2, running.signal);
-          if (activity === "backup") running.changeKind("backup-store");
+          running.changeKind(`${activity}-store`);
           await this.work(ms / 2, running.signal);
         } finally {
-          await running.requeue(activity);
-          await cleanUp();
+          await running.requeue("snapshot");
+          await this.work(STEP_MS);
         }
       });
     }

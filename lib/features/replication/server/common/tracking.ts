@@ -63,14 +63,18 @@ export function copyBase(tracking: Tracking, key: string, basis: string, isParti
   };
 }
 
-/** Only the checkpoints and transfers that a replica with these bases needs. */
-export function neededFor(tracking: Tracking, bases: Readonly<Record<string, string>>): Tracking {
+/** Only the checkpoints and transfers that a replica with these bases needs, and the `pinned` ones. */
+export function neededFor(
+  tracking: Tracking,
+  bases: Readonly<Record<string, string>>,
+  pinned: readonly string[] = [],
+): Tracking {
   const needed = Object.entries(bases).flatMap(([key, basis]) => {
     const { checkpoint, newerData } = copyBase(tracking, key, basis, false);
     return [basis, checkpoint, newerData?.until];
   });
   const kept = <Value>(byId: Readonly<Record<string, Value>> = {}): Record<string, Value> =>
-    Object.fromEntries(Object.entries(byId).filter(([id]) => needed.includes(id)));
+    Object.fromEntries(Object.entries(byId).filter(([id]) => needed.includes(id) || pinned.includes(id)));
   const { checkpoints, inodes, transfers } = tracking;
   return { ...tracking, checkpoints: kept(checkpoints), inodes: kept(inodes), transfers: kept(transfers) };
 }

@@ -27,6 +27,8 @@ import {
   dropCheckpoints,
   guestRun,
   hasInternalSnapshots,
+  isReadInPlace,
+  pinnedCheckpoints,
   type SourceDisk,
   sourceDisks,
   type SourceState,
@@ -150,7 +152,9 @@ export async function capture(site: Site, request: CaptureRequest): Promise<Capt
     const before = readTracking(xml);
     // Removing a bitmap changes the stamp where a file cannot keep its time.
     const keepsAll = before && knownStamp === readable.epoch && !await hasInternalSnapshots(site, disks);
-    const tracking = keepsAll ? before : neededFor(before ?? UNTRACKED, bases);
+    const tracking = keepsAll
+      ? before
+      : neededFor(before ?? UNTRACKED, bases, await pinnedCheckpoints(site, vm, disks));
     await dropCheckpoints(site, vm, disks, before ?? UNTRACKED, Object.keys(tracking.checkpoints));
     const capturing = new Capturing(site, request, readable, tracking, readMerges(xml));
     const begun = readable.run === undefined
@@ -225,7 +229,7 @@ class Capturing {
   }
 
   async ofStopped(): Promise<Capture> {
-    const { hypervisor, storage } = this.#site;
+    const { hypervisor, storage, vms, work } = this.#site;
     const { vm, disks, bases, knownStamp, isSuspended } = this.#request;
     if (!isSuspended && (await hypervisor.kept(vm)).managedSave) {
       throw new VirtxError("conflict", "it has a managed save image, so its disks are not complete");
@@ -244,6 +248,9 @@ class Capturing {
       const recorded = await this.#recordedChanges(disk);
       if (recorded === undefined) this.#request.beforeComparison();
       if (recorded === undefined || await rangesMiB(recorded()) > 0) renewed.push(disk);
+    }
+    if (renewed.length > 0 && await isReadInPlace(this.#site, vm)) {
+      work.requireFree(vm, "snapshot", vms.what(vm, VERB)); // it would have to add a bitmap
     }
     // Whatever is sent gets a new checkpoint, which an older copy of the file lacks.
     if (renewed.length > 0) await this.#mark(renewed);

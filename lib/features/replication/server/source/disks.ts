@@ -8,6 +8,7 @@ import {
 } from "../../../../domain_xml/checks/disk_files.ts";
 import { guestDisks } from "../../../../domain_xml/copies/backups.ts";
 import { tpmOf } from "../../../../domain_xml/copies/left_behind.ts";
+import { readTree } from "../../../../domain_xml/copies/snapshots.ts";
 import { variablesFile } from "../../../../domain_xml/copies/variables.ts";
 import { libvirtName } from "../../../../domain_xml/libvirt_name.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
@@ -23,7 +24,7 @@ import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
 import { DiskKey } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
 import { sentDefinition } from "../common/source_facts.ts";
-import { bitmapOf, diskCheckpoint, type Tracking } from "../common/tracking.ts";
+import { bitmapOf, diskCheckpoint, readTracking, type Tracking, UNTRACKED } from "../common/tracking.ts";
 
 const RULE = "only qcow2 files can be replicated";
 /** These disks cannot be moved, but a restore turns them into files. */
@@ -158,6 +159,33 @@ export async function guestRun({ hypervisor, hostUuid }: Site, vm: string): Prom
 /** The checkpoints that a capture gives these disks. */
 export function checkpointsOf(captureId: string, disks: readonly SourceDisk[]): readonly DiskCheckpoint[] {
   return disks.map(({ key, target }) => ({ name: bitmapOf(diskCheckpoint(captureId, key)), disk: target }));
+}
+
+/** Whether a backup may be reading the top files of a VM that is off. Its bitmaps must not change then. */
+export async function isReadInPlace({ hypervisor, queue }: Site, vm: string): Promise<boolean> {
+  if (!queue.has(vm, "backup", "backup-store") || await hypervisor.isActive(vm)) return false;
+  return !hasTemporarySnapshot(await hypervisor.definition(vm));
+}
+
+/**
+ * The checkpoints whose bitmaps are in files that a backup or clone is reading. Removing one would write to
+ * such a file, so they stay until that has ended.
+ */
+export async function pinnedCheckpoints(
+  site: Site,
+  vm: string,
+  disks: readonly SourceDisk[],
+): Promise<readonly string[]> {
+  const xml = await site.hypervisor.definition(vm);
+  const { checkpoints } = readTracking(xml) ?? UNTRACKED;
+  if (await isReadInPlace(site, vm)) return Object.keys(checkpoints);
+  if (!site.queue.has(vm, "reader") && !hasTemporarySnapshot(xml)) return [];
+  const isTop = (file: string): boolean => disks.some(({ top }) => top === file);
+  return Object.entries(checkpoints).flatMap(([id, files]) => Object.values(files).every(isTop) ? [] : id);
+}
+
+function hasTemporarySnapshot(xml: string): boolean {
+  return readTree(xml).snapshots.some(({ isTemporary }) => isTemporary);
 }
 
 /** Removes the bitmaps of all checkpoints but these. Needs the VM's lock. */

@@ -18,7 +18,7 @@ import type { Remotes } from "../remotes/remotes.ts";
 import { excludeFromSelections } from "../remotes/selections.ts";
 import { filePools, replaceRecord, type Site } from "../common/site.ts";
 import { requireLinkedServers, requireUpgradedRemote } from "../common/upgrades.ts";
-import { dropCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
+import { dropCheckpoints, pinnedCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
@@ -202,7 +202,10 @@ export async function withdraw(
     await work.onStorage(vm, "end the replication of", async () => {
       const tracking = readTracking(await hypervisor.definition(vm));
       const disks = await sourceDisks(site, vm).catch(ignoring("conflict")) ?? [];
-      if (tracking) await dropCheckpoints(site, vm, disks, tracking, []);
+      // The hourly sweep of bitmaps removes those that have to stay for now.
+      if (tracking) {
+        await dropCheckpoints(site, vm, disks, tracking, await pinnedCheckpoints(site, vm, disks));
+      }
       await writeTracking(site, vm, undefined);
     });
     return warning;

@@ -1,0 +1,160 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import type { Backup } from "../../../../lib/model/api.gen.ts";
+import { awaitedLater } from "../../../../lib/std/background.ts";
+import { until } from "../../../../scripts/lab/until.ts";
+import type { CliHost } from "../../../lab/support/cli_host.ts";
+import { NumberingGuest } from "../../../lab/support/numbering_guest.ts";
+import { imagesOf, type TwoSites } from "../../../lab/support/two_sites.ts";
+
+export const DISK = "/vms/ds/db.qcow2";
+/** The guest fills this many clusters of 64 KiB in 20 s. At 1 MiB/s, their backup takes 45 s. */
+const LONG_BACKUP_WRITES = 720;
+
+/** A backup whose instant has passed. */
+export interface SlowBackup {
+  /** The guest's acknowledged writes just before and just after that instant. */
+  readonly earliest: number;
+  readonly latest: number;
+  /** What the job has printed. */
+  readonly ended: Promise<string>;
+}
+
+/** A writing guest "db" that is replicated to virt2 every 10 s, with a backup job "slow" of 1 MiB/s. */
+export class BackedUpSource {
+  #backedUpAt = 0;
+
+  private constructor(readonly sites: TwoSites, readonly vm: NumberingGuest, private readonly pool: string) {}
+
+  /** @param fullS how long a full backup takes. It skips the zeros in the guest's own clusters */
+  static async start(sites: TwoSites, { pool = "/vms", fullS = 45 } = {}): Promise<BackedUpSource> {
+    const desk = sites.desk(1);
+    const vm = await NumberingGuest.create(desk, "db", { disk: DISK, sizeMiB: 8_192 });
+    await desk.must(`qemu-io -c 'write -q -P 7 6G ${fullS}M' ${DISK}`);
+    await vm.start();
+    await desk.must("virtx vm replicate db --to b --every 10s");
+    await sites.until(1, "db", ({ synced }) => synced > 0);
+    const source = new BackedUpSource(sites, vm, pool);
+    await source.setJob();
+    return source;
+  }
+
+  async setJob(flags = ""): Promise<void> {
+    const settings = `--schedule '0 0 29 2 *' --bandwidth 1MiB --pool ${this.pool} --keep-last 50`;
+    await this.desk.must(`virtx backup job set slow --vm db ${settings} ${flags}`);
+  }
+
+  get desk(): CliHost {
+    return this.vm.desk;
+  }
+
+  /** How often a cycle has had to read the whole disk, since the daemon's start. */
+  get comparisons(): number {
+    const { output } = this.sites.hosts.daemon(Number(this.desk.host.name.slice(4))).process;
+    return output.split("a disk has to be compared").length - 1;
+  }
+
+  async backups(): Promise<readonly Backup[]> {
+    const { items } = await this.sites.hosts.daemon(1).json<{ items: Backup[] }>("GET", "/backups");
+    return items.toSorted((a, b) => a.taken - b.taken);
+  }
+
+  async directoryOfLatest(): Promise<string> {
+    const root = this.pool === "/vms" ? "/vms/ds" : this.pool;
+    return `${root}/.virtxd/backups/${this.vm.uuid}/${(await this.backups()).at(-1)?.name}`;
+  }
+
+  async writesEnough(): Promise<void> {
+    const enough = this.#backedUpAt + LONG_BACKUP_WRITES;
+    await until(
+      "the guest to write enough",
+      async () => await this.vm.acknowledged() > enough || undefined,
+      180_000,
+    );
+  }
+
+  /** Runs the job, and returns when this shell line prints "begun": by default, once it has its snapshot. */
+  async beginSlowBackup(
+    probe = "virtx snapshot list db | grep -q backup- && echo begun",
+  ): Promise<SlowBackup> {
+    await this.writesEnough();
+    const earliest = await this.vm.acknowledged();
+    const job = this.desk.sh("virtx backup job run slow --wait", 600_000);
+    const ended = awaitedLater(job.then(({ stdout, stderr }) => stdout + stderr, String));
+    await this.desk.shows(probe, /begun/);
+    return { earliest, latest: await this.vm.acknowledged(), ended };
+  }
+
+  /** Requires that it has succeeded, as the disk of its instant. Returns why it is full, if it is. */
+  async requireBackup({ earliest, latest, ended }: SlowBackup): Promise<string> {
+    const printed = await ended;
+    await this.vm.checkImage(this.desk, `${await this.directoryOfLatest()}/disk0.qcow2`, earliest, latest)
+      .catch((error) => assert.fail(`${error.message}\n${printed}`));
+    this.#backedUpAt = latest;
+    return (await this.backups()).at(-1)?.disks[0]?.why ?? "?";
+  }
+
+  /** Makes and checks a backup without a limit. Returns why it is full, if it is. */
+  async quickBackup(): Promise<string> {
+    const earliest = await this.vm.writesMore();
+    const printed = await this.desk.must(`virtx vm backup db --pool ${this.pool}`);
+    return await this.requireBackup({
+      earliest,
+      latest: await this.vm.acknowledged(),
+      ended: Promise.resolve(printed),
+    });
+  }
+
+  async nextCycle({ isDuringBackup }: { readonly isDuringBackup: boolean }): Promise<void> {
+    const since = Date.now();
+    await this.sites.until(2, "db", ({ synced }) => synced > since);
+    if (isDuringBackup) {
+      assert.match(await this.desk.must(this.whileMarked), /begun/, "it has waited for the backup");
+    }
+  }
+
+  /** A shell line that prints "begun" while the VM's definition has the mark of a backup. */
+  get whileMarked(): string {
+    return `virsh dumpxml --inactive ${this.vm.uuid} | grep -q stages && echo begun || true`;
+  }
+
+  /** Requires that a scheduled cycle brings the replica to a later instant of the disk. */
+  async requireCycle({ isDuringBackup = false }: { readonly isDuringBackup?: boolean } = {}): Promise<void> {
+    const { sites, vm } = this;
+    const earliest = await vm.acknowledged();
+    await this.nextCycle({ isDuringBackup });
+    for (;;) {
+      const point = (await sites.points(2, vm)).at(-1) ?? assert.fail();
+      try {
+        return await vm.checkImage(
+          sites.desk(2),
+          imagesOf(vm, point)[0] ?? "",
+          earliest,
+          await vm.acknowledged(),
+        );
+      } catch (error) {
+        // A merge may have replaced its files.
+        if (JSON.stringify((await sites.points(2, vm)).at(-1)) === JSON.stringify(point)) throw error;
+      }
+    }
+  }
+
+  async hasSnapshot(): Promise<boolean> {
+    return (await this.desk.must(`virsh dumpxml ${this.vm.uuid}`)).includes("layer-");
+  }
+
+  /** Waits until nothing is left of a temporary snapshot or an unfinished backup. */
+  async requireMerged(): Promise<void> {
+    const marks = `virsh dumpxml --inactive ${this.vm.uuid} | grep -E 'layer-|temporary=|unfinished=|stages'`;
+    await this.desk.shows(`{ ls /vms/ds | grep layer-; ${marks}; } | wc -l`, /^0/);
+  }
+
+  /** Requires that the guest has lost no write, and that the next backup and cycle are right. */
+  async requireAllWell({ isTracked = true }: { readonly isTracked?: boolean } = {}): Promise<void> {
+    await this.requireMerged();
+    await this.vm.check();
+    const why = await this.quickBackup();
+    if (isTracked) assert.equal(why, "");
+    await this.requireCycle();
+  }
+}
