@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+/** A signal to the process group arrives twice, because `deno task` passes it on too. */
+const ECHO_MS = 2_000;
 
 /**
  * Turns the first signal that would end this process into an abort, so that the runner can end its parts
- * before it ends itself. A second signal ends it at once.
+ * before it ends itself. A later signal ends it at once.
  */
 export class Interruption implements Disposable {
   readonly #controller = new AbortController();
@@ -12,7 +14,7 @@ export class Interruption implements Disposable {
   constructor() {
     for (const name of SIGNALS) {
       const interrupt = (): void => {
-        this.#listeners.dispose();
+        Deno.unrefTimer(setTimeout(() => this.#listeners.dispose(), ECHO_MS));
         this.#controller.abort(new Error(`The run was interrupted by ${name}`));
       };
       Deno.addSignalListener(name, interrupt);

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { delay } from "../../../lib/std/delay.ts";
 import { exists } from "../../../scripts/files.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { ROOT } from "../../../scripts/paths.ts";
@@ -7,14 +8,11 @@ import { TempDir } from "../../support/temp_dir.ts";
 
 /** A runner with two steps, of which the first waits for a command as scripts/stack.ts does. */
 function runner(dir: TempDir) {
-  const command = [
-    "sh",
-    "-c",
-    `echo $$ >${dir.at("new")}; mv ${dir.at("new")} ${dir.at("pid")}; exec sleep 120`,
-  ];
-  const stack = `import { inTerminal } from "${ROOT}/scripts/root.ts"; await inTerminal(${
-    JSON.stringify(command)
-  })`;
+  const script = `trap "sleep 0.5; exit" TERM
+    cd ${dir.path}; echo $$ >new; mv new pid
+    for _ in $(seq 1200); do sleep 0.1; done`;
+  const command = JSON.stringify(["sh", "-c", script]);
+  const stack = `import { inTerminal } from "${ROOT}/scripts/root.ts"; await inTerminal(${command})`;
   const step = { files: [], duration: { wall: 1, cpu: 1 }, needs: [], isLab: false };
   const parts = [
     { ...step, name: "stack", command: ["eval", stack] },
@@ -38,6 +36,8 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
     );
 
     child.kill(signal);
+    await delay(5);
+    child.kill(signal); // as `deno task` does after a signal to the process group
 
     assert.match(await new Response(child.stderr).text(), RegExp(`interrupted by ${signal}`));
     assert.equal((await child.status).code, 1);
