@@ -36,8 +36,15 @@ interface DiskRecoveryOptions {
 
 /** How long after a failure unfinished work is tried again. A merge may take long before it fails. */
 const RETRY_MS = 60_000;
-/** These say nothing about the work: the VM is busy, or in another state for now. */
-const PASSING: readonly string[] = ["cancelled", "vm_busy", "wrong_state", "shutting_down", "no_such_vm"];
+/** These say nothing about the work: the VM is busy, or it or virtxd is in another state for now. */
+const PASSING: readonly string[] = [
+  "cancelled",
+  "vm_busy",
+  "wrong_state",
+  "starting",
+  "shutting_down",
+  "no_such_vm",
+];
 
 /** Ends work on disks that a crash has interrupted, here or on the host that had the VM. */
 export class DiskRecovery {
@@ -115,6 +122,8 @@ export class DiskRecovery {
         { kind: "recovery" },
         () => this.#finish(uuid, thawing),
       );
+      // A VM with frequent backups may never be found without a mark.
+      if (this.#failed.delete(uuid)) health?.clear(`disks ${uuid}`);
     } catch (error) {
       if (isDefect(error)) throw error;
       if (busyCause(error) || error instanceof VirtxError && PASSING.includes(error.code)) return;
