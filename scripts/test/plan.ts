@@ -90,7 +90,7 @@ export function planRun(options: Options, facts: Facts): Plan {
 function checksFor(options: Options, files: readonly string[], facts: Facts): readonly Part[] {
   if (options.tier === "rest" || options.quick) return []; // they follow the default tier, which has it
   const isSuite = options.paths.some((path) =>
-    /^tests\/(?!(arm64|kvm|san|selinux|stock|zfs)$)[^/]+$/.test(path)
+    /^tests\/(?!(arm64|kvm|san|selinux|soak|stock|zfs)$)[^/]+$/.test(path)
   );
   if (isSuite && !options.changed) {
     return (options.shard?.index ?? 1) === 1 ? [checkStep(facts.durations)] : [];

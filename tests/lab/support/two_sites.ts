@@ -18,6 +18,7 @@ const DAEMON = { args: ["--ha-cold-start", "0s"], env: { VIRTX_TEST_STOP_AT: `@$
 
 interface StoredPoint {
   readonly id: string;
+  readonly taken: number;
   readonly state: Readonly<Record<string, string>>;
   readonly disks: readonly { readonly pool: string; readonly files: readonly string[] }[];
 }
@@ -41,6 +42,8 @@ export function imagesOf({ uuid }: Pick<KnownVm, "uuid">, { disks }: StoredPoint
 interface TwoSitesOptions {
   readonly sanlock?: boolean;
   readonly executable?: string;
+  /** Default: {@link FAST_POLLING}. */
+  readonly timeScale?: number;
   /** Called for one host after the other, before the daemons start. */
   readonly beforeStart?: (host: LabHost) => Promise<void>;
 }
@@ -58,7 +61,7 @@ export class TwoSites implements AsyncDisposable {
 
   static async up(
     count = 2,
-    { sanlock = false, executable, beforeStart }: TwoSitesOptions = {},
+    { sanlock = false, timeScale = FAST_POLLING, executable, beforeStart }: TwoSitesOptions = {},
   ): Promise<TwoSites> {
     await using held = new AsyncDisposableStack();
     const certifiers = await Promise.all(
@@ -69,7 +72,7 @@ export class TwoSites implements AsyncDisposable {
         hosts: count,
         sites: 2,
         sanlock,
-        timeScale: FAST_POLLING,
+        timeScale,
         certified: false, // each site has a CA of its own
         prepare: async (host) => await certifiers[(Number(host.name.slice(4)) - 1) % 2]?.(host),
       }),

@@ -1,0 +1,68 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** The two forms of the soak: the full one, and the one that CI runs. */
+
+export interface SoakVm {
+  readonly name: string;
+  readonly host: number;
+  /** What starts it after a power cut. */
+  readonly restart?: "ha" | "autostart";
+}
+
+export interface Form {
+  /** Faults that need more time extend it. */
+  readonly minutes: number;
+  /** The time at the start that has no fault. */
+  readonly quietMinutes: number;
+  /** Whether the first site has a second host, leases, HA, rebalancing, and drills of a Linux guest. */
+  readonly isCluster: boolean;
+  /** Those with the clock guest. Faults aim at `web`, and `big` gets the long backups. */
+  readonly vms: readonly SoakVm[];
+  /** The least time that the throttled backup takes. */
+  readonly longBackupSeconds: number;
+  readonly replicationSeconds: number;
+  readonly replicaAgeMaxSeconds: number;
+  /** The period of the snapshot job. The off-site job has twice that. */
+  readonly snapshotMinutes: number;
+  /** Selects faults by their names. */
+  readonly faults: RegExp;
+  /** Of the daemons' polling; 1 is real time. */
+  readonly timeScale: number;
+  readonly pollSeconds: number;
+}
+
+export function fullForm(minutes: number, faults: RegExp): Form {
+  return {
+    minutes,
+    quietMinutes: minutes / 5,
+    isCluster: true,
+    vms: [
+      { name: "web", host: 1, restart: "ha" },
+      { name: "db", host: 1, restart: "ha" },
+      { name: "app", host: 3, restart: "ha" },
+      { name: "mail", host: 3, restart: "autostart" },
+      { name: "big", host: 3, restart: "ha" },
+    ],
+    // In a run of full length, that is longer than a replica may stand still without being reported.
+    longBackupSeconds: Math.min(360, Math.max(120, 8 * minutes)),
+    replicationSeconds: 30,
+    replicaAgeMaxSeconds: 90,
+    snapshotMinutes: 2,
+    faults,
+    timeScale: 1,
+    pollSeconds: 10,
+  };
+}
+
+export const SHORT_FORM: Form = {
+  minutes: 3,
+  quietMinutes: 1.3,
+  isCluster: false,
+  vms: [{ name: "web", host: 1 }, { name: "big", host: 1 }],
+  longBackupSeconds: 60,
+  replicationSeconds: 10,
+  replicaAgeMaxSeconds: 50,
+  snapshotMinutes: 1,
+  faults: /restart during|full pool/,
+  timeScale: 0.2,
+  pollSeconds: 5,
+};
