@@ -26,22 +26,24 @@ export function groupProblems<T extends Groupable>(
   problems: readonly T[],
   partOf: (problem: T) => string = () => "",
 ): Group<T>[] {
-  const kindOf = (problem: T): string =>
-    [problem.code, problem.severity, problem.subject.kind, !problem.muted, partOf(problem)].join(" ");
-  const keyOf = (problem: T): string =>
-    [kindOf(problem), ...(problem.causes ?? []).map(({ id }) => id).sort()].join(" ");
-  const alone = [...Map.groupBy(problems, keyOf).values()].filter(({ length }) => length === 1).flat();
-  const crowded = new Set(
-    [...Map.groupBy(alone, kindOf).values()].filter(({ length }) => length >= CROWD).flat(),
-  );
-  return groupsBy(problems, (problem) => crowded.has(problem) ? `any ${kindOf(problem)}` : keyOf(problem));
+  const keyed = problems.map((problem) => {
+    const { code, severity, subject, muted, causes = [] } = problem;
+    const kind = `${code} ${severity} ${subject.kind} ${!muted} ${partOf(problem)}`;
+    return { problem, kind, key: `${kind} ${causes.map(({ id }) => id).sort()}` };
+  });
+  const byCause = groupsBy(keyed, ({ key }) => key);
+  const alone = byCause.filter(({ length }) => length === 1).flat();
+  const crowds = groupsBy(alone, ({ kind }) => kind).filter(({ length }) => length >= CROWD);
+  for (const member of crowds.flat()) member.key = `any ${member.kind}`;
+  const groups = crowds.length > 0 ? groupsBy(keyed, ({ key }) => key) : byCause;
+  return groups.map((group) => group.map(({ problem }) => problem) as unknown as Group<T>);
 }
 
 /**
  * Splits a group by the wording of its reasons, whatever their numbers and subjects, with the most common
  * first. It only chooses the examples that a reader sees, so that a rare reason is not lost among the others.
  */
-export function byWording<T extends Groupable>(group: readonly T[]): Group<T>[] {
+export function byWording<T extends Pick<Groupable, "subject" | "reason">>(group: readonly T[]): Group<T>[] {
   const wordingOf = ({ reason, subject: { name, uuid = name } }: T): string =>
     reason.replaceAll(uuid, "").replace(/\d+(\.\d+)?( ?[KMGT]iB)?/g, "")
       .replaceAll(name.replace(/^.*\/|\d+/g, ""), "");
@@ -57,7 +59,7 @@ export function subjectsText(group: Group<Groupable>): string {
 }
 
 /** "web1, web2 and 24 more". */
-export function subjectNames(group: readonly Groupable[], max: number): string {
+export function subjectNames(group: readonly Pick<Groupable, "subject">[], max: number): string {
   return listed(group.map(({ subject }) => subject.name), max);
 }
 

@@ -11,6 +11,8 @@ import { LocalProblems } from "../../lib/problems/local_problems.ts";
 import { type HostView, ProblemList } from "../../lib/problems/problem_list.ts";
 import { parse } from "../../lib/wire/check.ts";
 import { HostProblemsSchema } from "../../lib/wire/problem_list.ts";
+import { RUNTIME_FLAGS } from "../build/runtime_flags.ts";
+import { print } from "../progress.ts";
 import { atMostTimes, type Bench } from "./row.ts";
 import { percentile } from "./support/stall.ts";
 
@@ -39,6 +41,20 @@ interface Site {
 
 /** What it costs one host to list and to mail a problem that every VM has, given the others' answers. */
 const bench: Bench = async () => {
+  // The daemon's young generation is small. With the default one, only the smaller site would fit into it.
+  const flags = RUNTIME_FLAGS.filter((flag) => flag.startsWith("--v8-flags"));
+  const args = ["run", "--allow-all", "--no-check", ...flags, import.meta.url];
+  const { success, stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
+  if (!success) throw new Error("the measurement has failed");
+  const [few, many] = JSON.parse(new TextDecoder().decode(stdout));
+  const name = "CPU time to list and mail a problem of 10,000 VMs";
+  return [atMostTimes(RATIO_MAX, name, "ms", many, "1,000 VMs", few)];
+};
+export default bench;
+
+if (import.meta.main) print(JSON.stringify(await medianCpuMs()));
+
+async function medianCpuMs(): Promise<readonly [few: number, many: number]> {
   const few = siteOf(FEW);
   const many = siteOf(MANY);
   const rounds: (readonly [few: number, many: number])[] = [];
@@ -46,11 +62,10 @@ const bench: Bench = async () => {
     // The same number of VMs in all, so that both sides pay for as much garbage.
     rounds.push([await cpuMs(few, MANY / FEW), await cpuMs(many, 1)]);
   }
+  // The first round warms the code up.
   const median = (side: 0 | 1): number => percentile(rounds.slice(1).map((round) => round[side]), 0.5);
-  const name = "CPU time to list and mail a problem of 10,000 VMs";
-  return [atMostTimes(RATIO_MAX, name, "ms", median(1), "1,000 VMs", median(0))];
-};
-export default bench;
+  return [median(0), median(1)];
+}
 
 async function cpuMs(site: Site, times: number): Promise<number> {
   const before = process.cpuUsage();

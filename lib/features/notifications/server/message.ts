@@ -153,9 +153,9 @@ function linesOf(block: Group<News>): string[] {
   const hosts = new Set(block.flatMap(({ hosts }) => hosts.map(({ name }) => name)));
   const since = block.reduce((least, { since }) => Math.min(least, since), Infinity);
   const until = block.reduce((latest, { time }) => Math.max(latest, time), 0);
-  const open = block.flatMap((news) => news.others.map(({ reason }) => ({ ...news, reason })));
+  const open = block.flatMap((news) => news.others.map(({ reason }) => ({ subject: news.subject, reason })));
   const changed = block.flatMap((news) =>
-    (news.causes?.length ? news.causes : [news]).map(({ reason }) => ({ ...news, reason }))
+    (news.causes?.length ? news.causes : [news]).map(({ reason }) => ({ subject: news.subject, reason }))
   );
   const forAll = block.length > 1 && block.some((news) => news.remedy !== remedy)
     ? ` (for ${subject.name})`
@@ -170,8 +170,11 @@ function linesOf(block: Group<News>): string[] {
   ];
 }
 
-/** @param reasons a copy of the news for each of its reasons */
-function reasonLines(label: string, reasons: readonly News[], hasManySubjects: boolean): string[] {
+function reasonLines(
+  label: string,
+  reasons: readonly Pick<News, "subject" | "reason">[],
+  hasManySubjects: boolean,
+): string[] {
   const texts = hasManySubjects
     ? byWording(reasons).map((same) => `${subjectNames(same, 1)}: ${same[0].reason}`)
     : [...new Set(reasons.map(({ reason }) => reason))];
