@@ -44,9 +44,9 @@ export function groupProblems<T extends Groupable>(
  * first. It only chooses the examples that a reader sees, so that a rare reason is not lost among the others.
  */
 export function byWording<T extends Pick<Groupable, "subject" | "reason">>(group: readonly T[]): Group<T>[] {
-  const wordingOf = ({ reason, subject: { name, uuid = name } }: T): string =>
-    reason.replaceAll(uuid, "").replace(/\d+(\.\d+)?( ?[KMGT]iB)?/g, "")
-      .replaceAll(name.replace(/^.*\/|\d+/g, ""), "");
+  const wordingOf = ({ reason, subject: { name, uuid = "" } }: T): string =>
+    withoutWord(withoutWord(reason, uuid), name.slice(name.lastIndexOf("/") + 1))
+      .replace(/\d+(\.\d+)?( ?[KMGT]iB)?/g, "");
   return groupsBy(group, wordingOf).sort((a, b) => b.length - a.length);
 }
 
@@ -61,6 +61,13 @@ export function subjectsText(group: Group<Groupable>): string {
 /** "web1, web2 and 24 more". */
 export function subjectNames(group: readonly Pick<Groupable, "subject">[], max: number): string {
   return listed(group.map(({ subject }) => subject.name), max);
+}
+
+/** A short name may also be a part of other words. */
+function withoutWord(text: string, word: string): string {
+  if (word === "") return text;
+  const isLetter = (at: number): boolean => /\p{L}/u.test(text.charAt(at));
+  return text.replaceAll(word, (_, at) => isLetter(at - 1) || isLetter(at + word.length) ? word : "");
 }
 
 function groupsBy<T>(items: readonly T[], keyOf: (item: T) => string): Group<T>[] {

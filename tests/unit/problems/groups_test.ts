@@ -6,7 +6,7 @@ import { Health } from "../../../lib/diagnostics/health.ts";
 import { problemGroupsOn } from "../../../lib/features/replication/client/overview.ts";
 import { contentsOf } from "../../../lib/features/replication/server/sharing/contents.ts";
 import type { ClusterProblem } from "../../../lib/model/api.gen.ts";
-import { groupProblems } from "../../../lib/model/problem_groups.ts";
+import { byWording, groupProblems } from "../../../lib/model/problem_groups.ts";
 
 function failed(name: string, cause: string, more: Partial<ClusterProblem> = {}): ClusterProblem {
   const common = { severity: "warning", since: 1, reason: `${cause} of ${name} has failed` } as const;
@@ -35,6 +35,10 @@ Deno.test("groupProblems joins one cause, and keeps other causes, severities and
   assert.deepEqual(sizes([...many(26), ...others]), [26, 1, 1, 1]);
   assert.deepEqual(sizes(["a", "b", "c"].map((name) => failed(name, name))), [1, 1, 1]);
   assert.deepEqual(sizes(["a", "b", "c", "d"].map((name) => failed(name, name))), [4]);
+});
+
+Deno.test("byWording ignores names, also those that are parts of other words", () => {
+  assert.equal(byWording(["a", "ha", "web1", "fail"].map((name) => failed(name, "backup"))).length, 1);
 });
 
 Deno.test("a terminal has one row for 26 VMs, and a pipe one for each", () => {
