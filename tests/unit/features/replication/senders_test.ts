@@ -5,13 +5,14 @@ import { DEFAULT_SETTINGS } from "../../../../lib/features/replication/model/set
 import type { Replication } from "../../../../lib/features/replication/schema/objects.ts";
 import type { Site } from "../../../../lib/features/replication/server/common/site.ts";
 import type { Remotes } from "../../../../lib/features/replication/server/remotes/remotes.ts";
-import type { CycleResult } from "../../../../lib/features/replication/server/source/cycle.ts";
+import type { CycleResult, runCycle } from "../../../../lib/features/replication/server/source/cycle.ts";
 import { Senders } from "../../../../lib/features/replication/server/source/senders.ts";
 import { faultsOf, sourceStatus } from "../../../../lib/features/replication/server/status.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import { systemTimers } from "../../../../lib/std/timers.ts";
 import type { WorkRequest } from "../../../../lib/vm/queue/entry.ts";
+import { replaced } from "../../../support/cli_in_process.ts";
 import { VmQueue } from "../../../../lib/vm/queue/queue.ts";
 
 /** The records of replicated VMs, and hosts whose cycles only succeed or fail. */
@@ -21,7 +22,13 @@ function scene(vms: readonly string[]) {
     vm,
     { vm, name: vm, remote: "far", role: "source", generation: 1, settings, isArmed: true },
   ]));
-  const shared = { now: 1e12, error: undefined as VirtxError | undefined, warnings: 0, writes: 0 };
+  const shared = {
+    now: 1e12,
+    error: undefined as VirtxError | undefined,
+    onSession: undefined as (() => void) | undefined,
+    warnings: 0,
+    writes: 0,
+  };
   function host() {
     const here = new Set(vms);
     const queue = new VmQueue({ timers: systemTimers });
@@ -45,10 +52,16 @@ function scene(vms: readonly string[]) {
         },
       },
     } as unknown as Site;
-    const cycle = () =>
-      shared.error
-        ? Promise.reject(shared.error)
-        : Promise.resolve({ taken: shared.now, obstacle: "" } as CycleResult);
+    const cycle: typeof runCycle = async (_site, _remotes, { vm }, { signal }) => {
+      if (shared.error) throw shared.error;
+      shared.onSession?.();
+      const result = { taken: shared.now, obstacle: "" } as CycleResult;
+      return await queue.run(
+        vm,
+        { kind: "capture", origin: "schedule", signal },
+        () => Promise.resolve(result),
+      );
+    };
     const senders = new Senders(site, {} as Remotes, undefined, cycle);
     function status(vm: string) {
       const record = records.get(vm) ?? assert.fail();
@@ -115,4 +128,22 @@ Deno.test("a replica's age follows its VM to another host, and regular cycles st
   await third.tick();
   await third.tick();
   assert.equal(host().status("web").synced, 0, "an outdated time would make it late after a restart");
+});
+
+Deno.test("a cycle gives up its session if long work takes its VM before the capture", async () => {
+  const { shared, host } = scene(["web"]);
+  const { queue, status, tick } = host();
+  let clone: Disposable | undefined;
+  shared.onSession = () => clone ??= queue.hold("web", { kind: "clone", origin: "schedule" });
+  await tick();
+  await tick();
+  assert.ok(queue.has("web", "replication"), "a short wait keeps it");
+  const later = performance.now() + 31_000;
+  using _now = replaced(performance, "now", () => later);
+  await tick();
+  await tick();
+  assert.deepEqual([queue.has("web", "replication"), status("web").activity], [false, "waiting for a clone"]);
+  clone?.[Symbol.dispose]();
+  await delay(1);
+  assert.deepEqual([status("web").synced, shared.warnings], [shared.now, 0]);
 });

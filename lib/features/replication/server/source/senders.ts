@@ -31,6 +31,8 @@ const CYCLES_MAX = 8;
 const COMPARISONS_MAX = 2;
 /** The first retry comes soon: after a switchover, the former source needs a moment to become a replica. */
 const BACKOFF: Backoff = { firstMs: 1_000, maxMs: 30_000 };
+/** Work that has had a VM for this long may keep it for hours, and the remote ends an idle session. */
+const HELD_UP_MS = 30_000;
 /** A verification that fails takes its cycle with it, so the next ones run without. */
 const VERIFY_RETRY_MS = 600_000;
 /** A start or a stop voids a cycle's scan. A verification on request gives up after so many. */
@@ -157,6 +159,7 @@ export class Senders {
     for (const record of records) {
       const state = this.stateOf(record);
       if (state.last) this.#updateSynced(record, state.last.taken);
+      if (state.scheduled && this.#isHeldUp(record.vm)) this.interrupt(record.vm);
       if (state.scheduled || this.isBusy(record.vm)) continue;
       if (state.dueAt <= now || record === verifier) due.push({ record, state });
     }
@@ -193,6 +196,15 @@ export class Senders {
         if (verify) this.#verifier = undefined;
       });
     });
+  }
+
+  /** Whether long work has taken the VM since its cycle began. It then waits anew, without a session. */
+  #isHeldUp(vm: string): boolean {
+    return this.isBusy(vm) &&
+      this.#site.queue.list(vm).waiting.some(({ kind, origin, waitsFor }) =>
+        kind === "capture" && origin === "schedule" && waitsFor !== undefined &&
+        performance.now() - waitsFor.since > HELD_UP_MS
+      );
   }
 
   /** Keeps `synced` in the record while the replica is half-way to being late. */
