@@ -104,6 +104,7 @@ export class Audit {
   backupBegins(vm: Vm): void {
     const overtakenMax = vm.duties.filter(({ kind }) => kind === "backup").length;
     for (const duty of vm.duties) {
+      this.#idleAt.delete(duty);
       const isShort = duty.kind === "cycle" || duty.kind === "snapshot";
       if (!isShort || duty.isExcused || Math.max(duty.due ?? Infinity, vm.arrived) + MINUTE > this.clock()) {
         continue;

@@ -129,6 +129,7 @@ export class Host {
     if (chosen.length > 1) {
       await this.spend(this.draw(vm.sizeMs) + (this.#stalled.delete(vm) ? 30 * HOUR : 0));
     }
+    if (chosen.length > 1) vm.verified = this.world.clock();
     for (const backup of chosen) backup.verified = this.world.clock();
     this.#renewVerification(vm);
     return vm.backups;
@@ -222,7 +223,6 @@ export class Host {
     const { clock, random, audit } = this.world;
     const vm = this.vm(uuid);
     const duty = dutyOf(vm, "cycle");
-    const began = clock();
     this.#failIf(this.#isOut("link"), "unreachable", duty);
     await this.spend(SECOND); // it opens its session
     using staging = await this.queued(vm, "capture", () => {
@@ -233,7 +233,7 @@ export class Host {
     });
     const taken = clock();
     if (staging) await this.spend(this.draw(2 * MINUTE), staging.signal);
-    audit.done(duty, began);
+    audit.done(duty, taken);
     return taken;
   }
 
@@ -255,7 +255,9 @@ export class Host {
     const duty = dutyOf(vm, "verification");
     if (duty === undefined) return;
     const oldest = Math.min(...vm.backups.map(({ verified, taken }) => verified || taken));
-    if (duty.next(oldest) !== duty.due) this.world.audit.done(duty, oldest);
+    // A backup that was made during a verification waits for the next one.
+    const since = Math.max(oldest, vm.verified ?? 0);
+    if (duty.next(since) !== duty.due) this.world.audit.done(duty, since);
   }
 
   #isOut(part: string): boolean {

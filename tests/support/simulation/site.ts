@@ -58,6 +58,8 @@ export interface Vm {
   xml?: string | undefined;
   replication?: Replication;
   uploads: number;
+  /** When all its backups were last verified. */
+  verified?: number;
 }
 
 export function newBackup(vm: string, job: string | undefined, taken: number) {

@@ -4,7 +4,7 @@
  * seconds; here it only runs when it may have work, and at least every 20 minutes while work is due.
  */
 import { nextTick } from "node:process";
-import { isCollision } from "../../../lib/vm/operations/collision.ts";
+import { setbackOf } from "../../../lib/scheduler/jobs/retries.ts";
 import { currentRequester } from "../../../lib/vm/queue/requester.ts";
 import { COPIES, type Origin } from "../../../lib/vm/queue/rules.ts";
 import { replaced } from "../cli_in_process.ts";
@@ -120,7 +120,7 @@ class Year {
       const daemon = this.#daemons[vm.host];
       if (daemon === undefined) return;
       audit.count(name);
-      inject(vm, daemon)?.catch((error) => isCollision(error) || reportError(error));
+      inject(vm, daemon)?.catch((error) => setbackOf(error) === "busy" || reportError(error));
     });
   }
 

@@ -36,6 +36,6 @@ Deno.test("the schedulers starve no work in a simulated year, and report all tha
 });
 
 Deno.test("the rules of 0.6.0 fail each check of the simulated year", async () => {
-  const { violations } = await simulate({ schedulers: releasedSchedulers, origin: "user" }, 30, 1);
+  const { violations } = await simulate({ schedulers: releasedSchedulers, origin: "user" }, 60, 1);
   assert.deepEqual(new Set(violations.keys()), new Set(VIOLATIONS));
 });
