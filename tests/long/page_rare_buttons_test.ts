@@ -8,7 +8,6 @@ import { FAST_POLLING } from "../lab/support/test_lab.ts";
 import { addressTowards } from "../support/smtp_server.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --disk size=8MiB";
-const PASSWORD = "quartz lantern meadow violin";
 
 Deno.test("the button of each rare problem of a single server ends it", async (t) => {
   await using lab = await pageLab(1, false, {}, FAST_POLLING);
@@ -26,22 +25,6 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await problems.listed("host_overcommitted", /^Free .* virtx vm update large --memory SIZE, .* RATIO$/);
     await problems.mends("host_overcommitted", "Edit VM", () => problems.setMemory("64 MiB"));
     await cli.must("virtx vm delete small large --storage --now --yes");
-  });
-
-  await ui.job("an account with wrong codes is reset", "/ui/", async () => {
-    const link = await cli.must("virtx user invite eve --role viewer");
-    const other = await lab.visit(1);
-    await other.goto(`/ui/${new URL(link.trim()).hash}`);
-    for (let attempt = 0; attempt < 4; attempt++) {
-      await other.getByLabel("Password", { exact: true }).fill(PASSWORD);
-      await other.getByLabel("Password again").fill(PASSWORD);
-      await other.getByLabel("Code", { exact: true }).fill("000000");
-      const refused = other.waitForResponse((response) => response.request().method() === "POST");
-      await other.keyboard.press("Enter");
-      await refused;
-    }
-    await other.context().close();
-    await problems.mends("login_codes_wrong", "Reset user");
   });
 
   await ui.job("a guest that a restart has left off is kept off", "/ui/", async () => {

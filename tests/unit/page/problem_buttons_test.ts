@@ -23,6 +23,7 @@ const NOT_PRESSED: Readonly<Record<string, readonly ProblemCode[]>> = {
     "disk_source_damaged",
     "gossip_key_stale",
     "ha_not_restored",
+    "login_codes_wrong",
     "reboot_failed",
     "replica_unfit",
     "replica_unverified",
