@@ -2,6 +2,7 @@
 /** Applies `exposuresOf` to the VMs of this host, with the XML and the QEMU that their guests really have. */
 import type { Health } from "../diagnostics/health.ts";
 import { type DiskJob, type Exposure, exposuresOf, streamExposures } from "../domain_xml/checks/exposure.ts";
+import { isStreaming } from "../domain_xml/copies/streams.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { guestQemuVersion } from "../libvirt/running_qemu.ts";
@@ -46,7 +47,8 @@ export async function exposuresOfVm(
     ? undefined
     : { xml: live, qemuVersion: await guestQemuVersion(live) ?? installed };
   const exposures = exposuresOf({ xml, qemuVersion: installed }, guest, job);
-  return job ? exposures : [...exposures, ...streamExposures(xml, guest, hypervisor.libvirtVersion)];
+  if (job !== undefined || !isStreaming(xml)) return exposures;
+  return [...exposures, ...streamExposures(guest, hypervisor.libvirtVersion)];
 }
 
 /** The warning for a job that can hang or crash a guest. It never keeps the job from running. */

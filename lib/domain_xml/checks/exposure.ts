@@ -6,7 +6,6 @@
 import { type DefectId, hasDefect } from "../../model/engine_defects.ts";
 import { type Message, msg } from "../../model/message.ts";
 import { versionNumber } from "../../model/version_number.ts";
-import { isStreaming } from "../copies/streams.ts";
 import { discards, disksOfferingTrim } from "../devices/ata_trim.ts";
 import { throttledWithThread } from "../threadless.ts";
 import { attribute, child, children, type XmlElement } from "../xml/element.ts";
@@ -95,13 +94,12 @@ const FIRST_UNBLOCKED_LIBVIRT = "11.4";
 
 /** The exposure of a guest whose disks are being filled, if libvirt lets other programs crash it. */
 export function streamExposures(
-  definitionXml: string,
   guest: DomainOnQemu | undefined,
   libvirtVersion: number,
 ): readonly Exposure[] {
   const defect = "qemu_stream_query";
   if (guest === undefined || !hasDefect(defect, guest.qemuVersion)) return [];
-  if (libvirtVersion < versionNumber(FIRST_UNBLOCKED_LIBVIRT) || !isStreaming(definitionXml)) return [];
+  if (libvirtVersion < versionNumber(FIRST_UNBLOCKED_LIBVIRT)) return [];
   return [{
     defect,
     risk: msg`it can crash if another program reads its disk statistics just when the copy of a disk ends`,

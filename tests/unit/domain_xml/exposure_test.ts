@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { exposuresOf, streamExposures } from "../../../lib/domain_xml/checks/exposure.ts";
 import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
-import { withStreams } from "../../../lib/domain_xml/copies/streams.ts";
 import { withoutTrim } from "../../../lib/domain_xml/devices/ata_trim.ts";
 import { withoutScsiThreads, withoutThrottledThreads } from "../../../lib/domain_xml/threadless.ts";
 import { beyondFence } from "../../../lib/features/ha/server/fence/pool_reach.ts";
@@ -106,22 +105,10 @@ Deno.test("withoutScsiThreads only takes the thread from the controllers of the 
 });
 
 Deno.test("a guest whose disk is being filled is exposed if its libvirt ignores the block of statistics", () => {
-  const path = "/vms/ds/web.qcow2";
-  const plain = domain(disk("virtio", { more: `<source file='${path}'/>` }));
-  const stream = {
-    id: crypto.randomUUID(),
-    path,
-    base: "/vms/b",
-    source: "backup",
-    origin: "",
-    bandwidth: 0,
-  };
-  const streaming = withStreams(plain, { streams: [stream] });
-  const defects = (xml: string, qemu: string | undefined, libvirt: string) =>
-    streamExposures(xml, qemu ? on(qemu, xml) : undefined, versionNumber(libvirt)).map((one) => one.defect);
-  assert.deepEqual(defects(streaming, "10.2.1", "12.0"), ["qemu_stream_query"]);
-  assert.deepEqual(defects(streaming, "10.0.2", "11.3"), []);
-  assert.deepEqual(defects(streaming, "10.2.2", "12.0"), []);
-  assert.deepEqual(defects(streaming, undefined, "12.0"), []);
-  assert.deepEqual(defects(plain, "10.2.1", "12.0"), []);
+  const defects = (qemu: string | undefined, libvirt: string) =>
+    streamExposures(qemu ? on(qemu, domain()) : undefined, versionNumber(libvirt)).map((one) => one.defect);
+  assert.deepEqual(defects("10.2.1", "12.0"), ["qemu_stream_query"]);
+  assert.deepEqual(defects("10.0.2", "11.3"), []);
+  assert.deepEqual(defects("10.2.2", "12.0"), []);
+  assert.deepEqual(defects(undefined, "12.0"), []);
 });
