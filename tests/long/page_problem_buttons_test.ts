@@ -146,13 +146,6 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await problems.mends("backup_target_failed", "Check target");
   });
 
-  await ui.job("a hung guest is killed", "/ui/", async () => {
-    const uuid = await lab.uuidOf("web");
-    await cli.must(`virtx vm start web && kill -STOP $(cat /run/libvirt/qemu/${uuid}.pid)`);
-    await cli.must("virtx vm pause web --no-wait");
-    await problems.mends("vm_unresponsive", "Kill");
-  });
-
   await ui.job(
     "a refusal, a failed operation and each screen are in the web UI's words",
     "/ui/",
@@ -190,4 +183,11 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
       }
     },
   );
+
+  await ui.job("a hung guest is killed", "/ui/", async () => {
+    const uuid = await lab.uuidOf("web");
+    await cli.must(`virtx vm start web && kill -STOP $(cat /run/libvirt/qemu/${uuid}.pid)`);
+    await cli.sh("virtx vm pause web");
+    await problems.mends("vm_unresponsive", "Kill");
+  });
 });
