@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The two forms of the soak: the full one, and the one that CI runs. */
+/** The two forms of the soak: the full one, and one of three minutes. */
 
 export interface SoakVm {
   readonly name: string;
