@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { golden } from "../support/fixtures.ts";
 
 /** The directories of lib/, lowest first; each may import from itself and from those before it. */
 const LAYERS: readonly string[] = [
@@ -130,6 +131,20 @@ Deno.test("the core imports no feature, and no feature imports another", async (
     return !isList && (featureOf(file) === undefined || featureOf(file) !== featureOf(target));
   });
   assert.deepEqual(wrong, []);
+});
+
+Deno.test("each feature imports the recorded directories of the core", async () => {
+  const lines = new Set<string>();
+  for (const { file, target } of await importsOfLib()) {
+    const feature = featureOf(file);
+    if (feature && layerOf(target) !== "features") lines.add(`${feature} ${directoryOf(target)}\n`);
+  }
+  const actual = [...lines].sort().join("");
+  assert.equal(
+    actual,
+    golden("feature_imports.txt", actual),
+    "if that is meant, repeat with UPDATE_GOLDEN=1",
+  );
 });
 
 Deno.test("the CLI and the web UI load no server code", async () => {
