@@ -17,8 +17,7 @@ import { furtherSections, maySee, useUnfolded } from "./parts/sections.ts";
 import type { SiteMap, WebFeature, WithFeatures, WithSiteMap } from "./parts/feature.ts";
 import { AdviceLoader } from "./parts/advice.tsx";
 import { counted } from "../cli/output/human.ts";
-import { groupProblems } from "../model/problem_groups.ts";
-import { ownProblems, useProblemPolling } from "./live/problems.ts";
+import { countProblems, useProblemPolling } from "./live/problems.ts";
 import { dateText } from "./parts/dates.ts";
 
 /** The first screen is small. The others come after it, and together, since they share most of their code. */
@@ -151,8 +150,7 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
   const { user, isInsecure } = cluster.link;
   const further = furtherSections(features).filter(maySee);
   const sections = useUnfolded([...SECTIONS, ...further], section);
-  const problemCount =
-    groupProblems(ownProblems().filter(({ severity, muted }) => severity !== "info" && !muted)).length;
+  const problemCount = countProblems();
   const signOut = () => {
     request("DELETE /session").then(
       reconnect,
