@@ -140,12 +140,13 @@ export class BackedUpSource {
   }
 
   async hasSnapshot(): Promise<boolean> {
-    return (await this.desk.must(`virsh dumpxml ${this.vm.uuid}`)).includes("layer-");
+    return /<source.*layer-/.test(await this.desk.must(`virsh dumpxml ${this.vm.uuid}`));
   }
 
   /** Waits until nothing is left of a temporary snapshot or an unfinished backup. */
   async requireMerged(): Promise<void> {
-    const marks = `virsh dumpxml --inactive ${this.vm.uuid} | grep -E 'layer-|temporary=|unfinished=|stages'`;
+    const marks =
+      `virsh dumpxml --inactive ${this.vm.uuid} | grep -E '<source.*layer-|temporary=|unfinished=|stages'`;
     await this.desk.shows(`{ ls /vms/ds | grep layer-; ${marks}; } | wc -l`, /^0/);
   }
 
