@@ -205,11 +205,16 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
     await removed(cluster, rest, 3);
     assert.deepEqual((await cluster.vms(1)).map(({ fields }) => fields.name), ["web"]);
     // The agent of virt3 still runs, so it would learn a new key as well.
-    const oldKey = /^virt1 says: .* still know the Serf key: .*virt3 would learn.*\n$/;
-    await until("the hosts to agree, and only the key of Serf to be reported", async () => {
-      const { stdout, stderr } = await desk.sh("virtx cluster verify");
-      return (stdout === "" && oldKey.test(stderr)) || undefined;
-    }, PATIENCE_MS);
+    await desk.shows("virtx cluster verify", /^2 hosts agree on /);
+    await until("only the key of Serf to be reported", async () => {
+      const problems: { severity: string; reason: string }[] = JSON.parse(
+        (await desk.sh("virtx problem list -o json")).stdout,
+      );
+      const reasons = problems.filter(({ severity }) => severity !== "info").map(({ reason }) => reason);
+      return /^.* still know the Serf key: .*virt3 would learn.*$/.test(reasons.join("\n")) || undefined;
+    }, PATIENCE_MS).catch(async (error) =>
+      assert.fail(`${error}: ${await desk.must("virtx problem list || true")}`)
+    );
   });
 
   await step("it joins again, and does not start what another host has by now", async () => {
