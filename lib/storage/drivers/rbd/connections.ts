@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { networkAddress, type NetworkPool } from "../../../model/network_pool.ts";
-import { unlessMissing } from "../../../posix/unless_missing.ts";
 import { awaitedLater, inBackground } from "../../../std/background.ts";
 import { once } from "../../../std/once.ts";
 import { Semaphore } from "../../../std/semaphore.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import type { NetworkPools, StoredPool } from "../../network_pools.ts";
 import type { Content } from "../content.ts";
-import { clientSettings, Connection } from "./connection.ts";
+import { ClientConfigs } from "./client_configs.ts";
+import { Connection } from "./connection.ts";
 import { hasErrno, loadLibrbd, SESSION_ERRNOS } from "./librbd.ts";
 
 /** Calls block threads that libvirt needs too, so a pool that hangs gets only so many. */
@@ -27,15 +27,16 @@ export class Connections implements AsyncDisposable {
   readonly #call = once(loadLibrbd);
   readonly #sessions = new Map<string, Session>();
   readonly #queues = new Map<string, Semaphore>();
+  readonly #configs: ClientConfigs;
   readonly #watch: Disposable | undefined;
 
   /** @param scratch a private directory in memory */
-  constructor(private readonly pools: NetworkPools, private readonly scratch: string) {
+  constructor(private readonly pools: NetworkPools, scratch: string) {
+    this.#configs = new ClientConfigs(pools, scratch);
     this.#watch = pools.watch(() => {
       for (const [path, session] of this.#sessions) {
         if (pools.all.some(({ revision }) => revision === session.revision)) continue;
         inBackground(this.#close(path, session));
-        inBackground(unlessMissing(Deno.remove(`${scratch}/${session.revision}`)));
       }
     });
   }
@@ -43,7 +44,7 @@ export class Connections implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#watch?.[Symbol.dispose]();
     await settlesWithin(CLOSE_MS, Promise.all([...this.#sessions].map((entry) => this.#close(...entry))));
-    await unlessMissing(Deno.remove(this.scratch, { recursive: true }));
+    await this.#configs[Symbol.asyncDispose]();
   }
 
   /** A connection for the caller alone. */
@@ -95,22 +96,14 @@ export class Connections implements AsyncDisposable {
     );
   }
 
-  /** How qemu-img opens an image. It reads the key from a file, since all users can see its arguments. */
+  /** How qemu-img opens an image. */
   async forQemu(path: string, snapshot?: string): Promise<Content> {
-    const stored = await this.pools.of(path), { pool, name: image } = networkAddress(path);
-    const conf = `${this.scratch}/${stored.revision}`, temp = `${conf}.${crypto.randomUUID()}`;
-    const settings = {
-      ...clientSettings(stored, await this.pools.keys.reveal(stored)),
-      rados_osd_op_timeout: "120",
-    };
-    await Deno.mkdir(this.scratch, { recursive: true, mode: 0o700 });
-    const lines = Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`);
-    await Deno.writeTextFile(temp, `[global]\n${lines.join("")}`, { mode: 0o600 });
-    await Deno.rename(temp, conf);
+    const { file, pool: { user } } = await this.#configs.of(path);
+    const { pool, name: image } = networkAddress(path);
     return {
-      file: conf,
+      file,
       format: "raw",
-      remote: { driver: "rbd", pool, image, user: stored.user, conf, ...snapshot && { snapshot } },
+      remote: { driver: "rbd", pool, image, user, conf: file, ...snapshot && { snapshot } },
     };
   }
 
