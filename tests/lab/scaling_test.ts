@@ -2,6 +2,7 @@
 /** Continues tests/unit/api/scaling_test.ts with the routes that need two clusters or mounts of their own. */
 import assert from "node:assert/strict";
 import { AuthorityFile } from "../../lib/pki/authority_file.ts";
+import { until } from "../../scripts/lab/until.ts";
 import { addAbsentHosts } from "../support/absent_hosts.ts";
 import { FEW_AND_MANY, needsLab, scanIn, uncalledRoutes } from "../support/scaling.ts";
 import { tracedCalls } from "../support/traced.ts";
@@ -115,6 +116,12 @@ Deno.test("the routes of replication, vaults and adoption do not scan the VMs of
         body: JSON.stringify({ logins: [] }),
       };
       await count("sessions of visitors", () => askAsHost(desk.host, desk.host, check));
+      // The visitor's home is asked on a timer, and only as long as the two clusters are paired.
+      const isAsked = async () => {
+        const metrics = await (await sites.hosts.daemon(2).fetch("/metrics")).text();
+        return metrics.includes('operation="RemoteConfirmLogins"') || undefined;
+      };
+      await count("logins of visitors", () => until("the home to be asked about a login", isAsked, 120_000));
     }
     if (line !== "replica verify web") continue;
     // A host sends these to another host of its cluster that has the VM.
