@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { NEXT_STEP_MS, RESERVATION_MS } from "../../lib/vm/queue/precedence.ts";
 import { LOCK_TIMEOUT_MS } from "../../lib/vm/queue/queue.ts";
 import { decide, HEAD_START_MS, type Origin, type WorkKind } from "../../lib/vm/queue/rules.ts";
 import { page, table } from "./markdown.ts";
@@ -16,6 +17,8 @@ const RUNNING: Readonly<Record<WorkKind, string | undefined>> = {
   capture: "A replication cycle that collects few changes",
   staging: "A replication cycle that collects many changes",
   replication: undefined,
+  "backup-job": undefined,
+  "snapshot-job": undefined,
   backup: "A backup that needs libvirt's backup job",
   "backup-store": "A backup that no longer needs it",
   prune: "The deletion or fold of a backup",
@@ -60,6 +63,13 @@ export function workQueuePage(): string {
       "- Schedules interrupt nothing, and wait without a timeout. So a long merge or sparsify ends.",
       "- Among schedules, the work that has waited longest goes first. Snapshots and replication cycles may " +
       `pass a backup that arrived up to ${HEAD_START_MS / 60_000} minutes before them.`,
+      "- A scheduled backup does not begin while work that goes before it is waiting. A free VM is kept for " +
+      `up to ${RESERVATION_MS / 1_000} s for scheduled work that still needs one of its job's workers.`,
+      `- Scheduled backups and cycles leave ${
+        NEXT_STEP_MS / 1_000
+      } s for the next step of a request that has ` +
+      "waited for the VM or copied its disks.",
+      "- One backup job and one snapshot job work on a VM at a time, each including its retention.",
     ].join("\n"),
     "In the tables, a row is the work that runs, and a column the work that arrives. They show only " +
     "conflicts between the two: the VM's [state](refusals.md) may still rule the work out. A migrating VM, " +

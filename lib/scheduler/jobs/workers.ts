@@ -6,7 +6,7 @@ import type { VmQueue } from "../../vm/queue/queue.ts";
 import type { WorkKind } from "../../vm/queue/rules.ts";
 
 /** What schedules use of the VMs' queue. */
-export type ScheduleQueue = Pick<VmQueue, "reserve" | "blockerOf">;
+export type ScheduleQueue = Pick<VmQueue, "reserve" | "blockerOf" | "hold">;
 
 interface Pool {
   limit: number;
@@ -47,22 +47,17 @@ export class Workers {
   }
 }
 
-/**
- * The VMs on which one scheduler is working, each with the end of that work. It is no mutex: whoever waits
- * has no worker yet, and must not keep others from the VM.
- */
-export type VmsAtWork = Map<string, Promise<void>>;
-
-/** What scheduled work waits for: a worker of its job, other work of its scheduler, or work in the queue. */
-export type Wait = "worker" | "scheduler" | Blocker;
+/** What scheduled work waits for: a worker of its job, or work in the VM's queue. */
+export type Wait = "worker" | Blocker;
 
 /** Scheduled work on one VM that is due. */
 export interface DueWork<Worker> {
   readonly vm: string;
-  /** What it is in the VM's queue. Undefined if it does not need the VM itself. */
-  readonly queued?: { readonly queue: ScheduleQueue; readonly kind: WorkKind; readonly keep?: boolean };
-  /** Keeps the scheduler's own work on a VM apart. */
-  readonly atWork?: VmsAtWork;
+  readonly queue: ScheduleQueue;
+  /** What the task begins with. Undefined if it does not need the VM itself. */
+  readonly firstStep?: { readonly kind: WorkKind; readonly keep?: boolean };
+  /** What the whole task is in the queue. Undefined if it enters that itself. */
+  readonly kind?: WorkKind;
   /** Undefined if there is none to wait for now. */
   readonly takeWorker: () => Promise<Worker | undefined>;
   /** Asked after each wait: the VM or the job may have gone, or virtxd may be stopping. */
@@ -76,9 +71,10 @@ export interface DueWork<Worker> {
  * @returns undefined if the task has not run, and is still due
  */
 export async function runWhenFree<T, Worker extends Disposable | AsyncDisposable>(
-  { vm, queued, atWork, takeWorker, isWanted, onWait = () => {} }: DueWork<Worker>,
+  { vm, queue, firstStep, kind, takeWorker, isWanted, onWait = () => {} }: DueWork<Worker>,
   task: (worker: Worker) => Promise<T>,
 ): Promise<T | undefined> {
+  const run = kind && { kind, origin: "schedule" } as const;
   let place: Reservation | undefined;
   let wasBlocked = false;
   try {
@@ -88,19 +84,13 @@ export async function runWhenFree<T, Worker extends Disposable | AsyncDisposable
         await using worker = await takeWorker();
         if (worker === undefined || !isWanted()) return undefined;
         // Other work may have taken the VM while it waited for the worker.
-        if (queued && !place?.isReady) {
+        if (firstStep && !place?.isReady) {
           place?.[Symbol.dispose]();
-          place = queued.queue.reserve(vm, { kind: queued.kind, origin: "schedule" }, queued);
+          place = queue.reserve(vm, { kind: firstStep.kind, origin: "schedule" }, firstStep);
         }
-        if (place?.isReady !== false && !atWork?.has(vm)) {
-          const ended = Promise.withResolvers<void>();
-          atWork?.set(vm, ended.promise);
-          try {
-            return await task(worker);
-          } finally {
-            atWork?.delete(vm);
-            ended.resolve();
-          }
+        if (place?.isReady !== false && !(run && queue.blockerOf(vm, run))) {
+          using _running = run && queue.hold(vm, run);
+          return await task(worker);
         }
       }
       if (place?.blocker) {
@@ -110,9 +100,11 @@ export async function runWhenFree<T, Worker extends Disposable | AsyncDisposable
         if (wasBlocked && !place.isReady) return undefined;
         wasBlocked = !place.isReady;
       }
-      if (atWork?.has(vm)) {
-        onWait("scheduler");
-        await atWork.get(vm);
+      using next = run && queue.reserve(vm, run);
+      if (next?.blocker) {
+        onWait(next.blocker);
+        await next.ready;
+        if (!next.isReady) return undefined; // virtxd is stopping
       }
     }
     return undefined;

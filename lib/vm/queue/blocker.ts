@@ -32,6 +32,8 @@ const LABELS: Partial<Record<WorkKind, WorkLabel>> = {
   capture: CYCLE,
   staging: CYCLE,
   replication: CYCLE,
+  "backup-job": { name: "a backup job", activity: msg`a backup job is working on its backups` },
+  "snapshot-job": { name: "a snapshot job", activity: msg`a snapshot job is working on its snapshots` },
   clone: CLONE,
   "clone-store": CLONE,
   merge: { name: "a merge of snapshots", activity: msg`its snapshots are being merged` },

@@ -4,15 +4,11 @@ import { VirtxError } from "../../model/error.ts";
 import type { Timers } from "../../std/timers.ts";
 import type { Entry } from "./entry.ts";
 import { interruption, lockTimeout, refusalOf } from "./errors.ts";
+import { type LaneState, precedenceOver } from "./precedence.ts";
 import { byPriority, COPIES, decide, holdsLock, type Verdict, type Work } from "./rules.ts";
 
 /** Most merges end sooner than this, and would only be left half-done by an interruption. */
 const MERGE_GRACE_MS = 200;
-/** How long a free VM is kept for a reservation whose work does not arrive. */
-export const RESERVATION_MS = 30_000;
-
-/** A request may have more steps, and must not have to wait for the next scheduled copy between them. */
-const NEXT_STEP_MS = 2_000;
 
 /** Work that stands in the way of an entry. */
 export interface Obstruction {
@@ -36,7 +32,7 @@ export class Lane {
   readonly waiting: Set<Entry> = new Set();
   readonly #o: LaneOptions;
   #timer: Disposable | undefined;
-  #lastRequest: { readonly entry: Entry; readonly endedAt: number } | undefined;
+  #lastRequest: LaneState["lastRequest"];
   #wakeAt = Infinity;
   #isDispatching = false;
   #isOutdated = false;
@@ -116,9 +112,7 @@ export class Lane {
     const lock = obstructions.find(({ verdict }) => verdict.reason === "lock");
     const lasting = obstructions.find(({ verdict }) => verdict.reason !== "lock");
     const refusal = obstructions.find(({ verdict }) => verdict.action === "refuse");
-    const blockedBy = (refusal ?? lasting ?? lock)?.other ??
-      ahead.find((earlier) => this.#mustFollow(entry, earlier)) ?? this.#requestBefore(entry) ??
-      this.#readyBefore(entry);
+    const blockedBy = (refusal ?? lasting ?? lock)?.other ?? this.#workBefore(entry, ahead);
     const closed = this.#o.closed();
     if (entry.reservation) {
       const { reservation } = entry;
@@ -152,49 +146,16 @@ export class Lane {
     this.#limitWait(entry, lasting && !refusal ? undefined : lock);
   }
 
-  /**
-   * Whether scheduled work lets earlier work go first although it could begin itself. That work may wait for
-   * two things that are never free at the same time otherwise. Steps are never held back.
-   */
-  #mustFollow(entry: Entry, earlier: Entry): boolean {
-    if (entry.origin !== "schedule" || entry.parent || entry.reservedBy === earlier) return false;
-    const { reservation } = earlier;
-    // A capture may turn into a long copy just before a request that has waited tries again.
-    const isRequestNext = earlier.origin === "user" && reservation?.readySince !== undefined;
-    // Work that was told that the VM is free must not find it taken by a backup that was told the same.
-    const isBackupNext = earlier.kind === "backup" && reservation?.readySince !== undefined;
-    if (entry.reservation && isBackupNext) {
-      return !this.#isPast((reservation.readySince ?? 0) + RESERVATION_MS);
-    }
-    if (entry.kind !== "backup" && !(entry.kind === "capture" && isRequestNext)) return false;
-    const kind = entry.kind === "capture" ? "staging" : entry.kind;
-    if (decide({ kind, origin: entry.origin }, earlier).action === "beside") return false;
-    if (reservation?.readySince !== undefined) {
-      const neverLapses = reservation.keep && earlier.origin === "user";
-      return neverLapses || !this.#isPast(reservation.readySince + RESERVATION_MS);
-    }
-    // Nothing is gained while it waits for something that would not hold this work up, such as a reader.
-    return this.obstructionsOf(earlier).every(({ other }) => decide(other, entry).action !== "beside");
-  }
-
-  /** The request that has just ended a step, if a scheduled copy still has to wait for its next one. */
-  #requestBefore({ kind, origin, isStep }: Entry): Entry | undefined {
-    const last = this.#lastRequest;
-    const mayCopy = kind === "backup" || kind === "capture";
-    if (last === undefined || !mayCopy || origin !== "schedule" || isStep) return undefined;
-    return this.#isPast(last.endedAt + NEXT_STEP_MS) ? undefined : last.entry;
-  }
-
-  /** A backup's place is not ready while shorter work, which was told that the VM is free, is on its way. */
-  #readyBefore({ kind, origin, reservation }: Entry): Entry | undefined {
-    if (kind !== "backup" || origin !== "schedule" || !reservation || reservation.readySince !== undefined) {
-      return undefined;
-    }
-    return this.waiting.values().find((other) => {
-      const readySince = other.reservation?.readySince;
-      return other.kind !== "backup" && readySince !== undefined &&
-        !this.#isPast(readySince + RESERVATION_MS);
+  #workBefore(entry: Entry, ahead: readonly Entry[]): Entry | undefined {
+    const precedence = precedenceOver(entry, {
+      now: this.#o.timers.now(),
+      waiting: this.waiting,
+      ahead,
+      lastRequest: this.#lastRequest,
+      blockersOf: (earlier) => this.obstructionsOf(earlier).map(({ other }) => other),
     });
+    this.#wakeAt = Math.min(this.#wakeAt, precedence?.until ?? Infinity);
+    return precedence?.other;
   }
 
   #interruptFor(entry: Entry, obstructions: readonly Obstruction[]): void {

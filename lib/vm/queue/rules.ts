@@ -37,6 +37,10 @@ const LOCK_FREE_KINDS = [
   "prune",
   /** A whole replication cycle, or a change of the VM's role. */
   "replication",
+  /** A backup job's whole run on the VM, with its retention and folds. */
+  "backup-job",
+  /** The same for a snapshot job. */
+  "snapshot-job",
   /** Fills the disks of a VM that was started before its data was copied. */
   "stream",
   "migration",
@@ -60,6 +64,9 @@ export type WorkKind = typeof LOCKING_KINDS[number] | typeof LOCK_FREE_KINDS[num
 export const COPIES: readonly WorkKind[] = ["backup", "backup-store", "clone", "clone-store", "staging"];
 /** Those of them that leave libvirt's backup job to a replication cycle. */
 const WITHOUT_JOB: readonly WorkKind[] = ["backup-store", "clone-store"];
+
+/** Retention judges all of a VM's backups or snapshots, so two jobs of one kind do not work on it at once. */
+export const JOB_RUNS: readonly WorkKind[] = ["backup-job", "snapshot-job"];
 
 /** Who asks: a request, virtxd itself (HA, autostart), or a schedule and other work that can wait. */
 export type Origin = "user" | "system" | "schedule";
@@ -134,8 +141,10 @@ export function decide(running: Work, arriving: Work): Verdict {
       return running.origin === "schedule" && origin !== "schedule"
         ? interrupt("duplicate")
         : wait("duplicate");
+    case "backup-job":
+    case "snapshot-job":
     case "recovery":
-      return kind === "recovery" ? wait("duplicate") : BESIDE;
+      return kind === running.kind ? wait("duplicate") : BESIDE;
     default:
       return BESIDE;
   }

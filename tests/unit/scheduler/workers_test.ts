@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { runWhenFree, type VmsAtWork, Workers } from "../../../lib/scheduler/jobs/workers.ts";
+import { runWhenFree, Workers } from "../../../lib/scheduler/jobs/workers.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { VmQueue } from "../../../lib/vm/queue/queue.ts";
 import type { WorkKind } from "../../../lib/vm/queue/rules.ts";
@@ -9,11 +9,12 @@ import { VirtualTime } from "../../support/virtual_time.ts";
 function scene() {
   const queue = new VmQueue({ timers: new VirtualTime() });
   const workers = new Workers();
-  const run = <T>(kind: WorkKind | undefined, task: () => Promise<T>, atWork?: VmsAtWork) =>
+  const run = <T>(kind: WorkKind | undefined, task: () => Promise<T>, whole?: WorkKind) =>
     runWhenFree({
       vm: "web",
-      ...kind && { queued: { queue, kind } },
-      ...atWork && { atWork },
+      queue,
+      ...kind && { firstStep: { kind } },
+      ...whole && { kind: whole },
       takeWorker: () => workers.take(crypto.randomUUID(), 1, 0),
       isWanted: () => true,
     }, task);
@@ -31,16 +32,27 @@ Deno.test("workers go to the longest overdue work first", async () => {
 });
 
 Deno.test("runWhenFree runs a scheduler's tasks on one VM one after the other", async () => {
-  const { run } = scene();
-  const atWork: VmsAtWork = new Map();
+  const { queue, run } = scene();
   let running = 0;
   const task = async (): Promise<number> => {
     running++;
     await delay(1);
     return running--;
   };
-  assert.deepEqual(await Promise.all([1, 2, 3, 4].map(() => run(undefined, task, atWork))), [1, 1, 1, 1]);
-  assert.equal(atWork.size, 0);
+  const runs = [1, 2, 3, 4].map(() => run(undefined, task, "backup-job"));
+  assert.deepEqual(await Promise.all(runs), [1, 1, 1, 1]);
+  assert.deepEqual(queue.list("web"), { running: [], waiting: [] });
+});
+
+Deno.test("a job that waits for another job's retention is listed, and holds up no other work", async () => {
+  const { queue, run } = scene();
+  const other = queue.hold("web", { kind: "backup-job", origin: "schedule" });
+  const waiting = run("backup", () => Promise.resolve("done"), "backup-job");
+  await delay(0);
+  assert.deepEqual(queue.waitingWork("web", 0).map(({ waitsfor }) => waitsfor), ["a backup job"]);
+  assert.equal(await queue.run("web", { kind: "disk-change", origin: "user" }, () => Promise.resolve(1)), 1);
+  other[Symbol.dispose]();
+  assert.equal(await waiting, "done");
 });
 
 Deno.test("runWhenFree leaves work due that a migration refuses, and gives up its place", async () => {

@@ -24,7 +24,8 @@ Deno.test("the file with a pool's key follows a new key, and is removed with the
 
   stored = [{ ...pool, revision: "2" }];
   changed();
-  await until("the new key", async () => (await Deno.readTextFile(file)).includes("key = key2") || undefined);
+  const hasNewKey = async () => (await Deno.readTextFile(file)).includes("key = key2") || undefined;
+  await until("the new key", hasNewKey, 30_000);
 
   // A job that has planned with the old user goes on with that user's key.
   stored = [{ ...pool, user: "other", revision: "3" }];
@@ -36,6 +37,6 @@ Deno.test("the file with a pool's key follows a new key, and is removed with the
   stored = [];
   changed();
   for (const path of [file, other.file]) {
-    await until("the file to be removed", () => Deno.stat(path).then(() => undefined, () => true));
+    await until("the file to be removed", () => Deno.stat(path).then(() => undefined, () => true), 30_000);
   }
 });

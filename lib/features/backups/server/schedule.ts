@@ -11,7 +11,7 @@ import type { WorkSlots } from "../../../registry/work_slots.ts";
 import { Deferrals } from "../../../scheduler/jobs/deferrals.ts";
 import { makingRoom, RETRY_MS, setbackOf } from "../../../scheduler/jobs/retries.ts";
 import { dueTime, isLate, UPKEEP_LATE_MS } from "../../../scheduler/jobs/timing.ts";
-import { runWhenFree, type ScheduleQueue, type VmsAtWork, Workers } from "../../../scheduler/jobs/workers.ts";
+import { runWhenFree, type ScheduleQueue, Workers } from "../../../scheduler/jobs/workers.ts";
 import { awaitedLater } from "../../../std/background.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import type { Clock } from "../../../std/clock.ts";
@@ -29,6 +29,7 @@ import { quoteIfNeeded } from "../../../std/quote.ts";
 const FOLD_RETRY_MS = 60_000;
 /** How often retention reads a whole chain, as long as it only drops backups of that same chain. */
 const BASES_TRUSTED_MS = 7 * 86_400_000;
+const JOB_RUN = { kind: "backup-job", origin: "schedule" } as const;
 
 /** Dependencies of {@link BackupSchedule}. */
 export interface BackupScheduleOptions {
@@ -88,7 +89,6 @@ export class BackupSchedule {
   #lastPass = 0;
   readonly #lanes = new KeyedMutex();
   /** One backup with its retention, or one fold, at a time for each VM. */
-  readonly #atWork: VmsAtWork = new Map();
 
   constructor(options: BackupScheduleOptions) {
     this.#o = options;
@@ -205,8 +205,9 @@ export class BackupSchedule {
     await this.#unlessDeferred("backup", plan, () =>
       runWhenFree({
         vm,
-        queued: { queue: this.#o.queue, kind: "backup" },
-        atWork: this.#atWork,
+        queue: this.#o.queue,
+        kind: JOB_RUN.kind,
+        firstStep: { kind: "backup" },
         takeWorker: () => this.#takeWorker(plan),
         isWanted: () => this.#isWanted(plan),
         onWait(wait) {
@@ -266,7 +267,7 @@ export class BackupSchedule {
         if (jobOf(plan)?.target !== target) continue;
         await this.#unlessDeferred("upload", plan, () => this.#upload(target, plan, track));
         // On a slow line, this is the only time at which no upload reads the chain.
-        if (plan.foldAt && !this.#atWork.has(plan.vm)) {
+        if (plan.foldAt && !this.#o.queue.blockerOf(plan.vm, JOB_RUN)) {
           plan.foldAt = 0;
           if (this.#isFoldDue(plan)) folds.push(awaitedLater(this.#foldWhenFree(plan, track, true)));
         }
@@ -397,7 +398,8 @@ export class BackupSchedule {
     try {
       await runWhenFree({
         vm: plan.vm,
-        atWork: this.#atWork,
+        queue: this.#o.queue,
+        kind: JOB_RUN.kind,
         takeWorker: () => this.#workers.take(pool, 1, plan.foldDue ?? Infinity),
         isWanted: () => this.#isWanted(plan),
       }, () => this.#fold(plan, track));
@@ -407,7 +409,7 @@ export class BackupSchedule {
     }
   }
 
-  /** Its caller has the VM in `#atWork`. */
+  /** Call it within a job's run on the VM. */
   async #fold(plan: PlanState, track: Track): Promise<void> {
     const { backups: { folds }, clock } = this.#o;
     const { vm, rule: { pool } } = plan;

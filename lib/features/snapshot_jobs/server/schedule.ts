@@ -8,7 +8,7 @@ import { msg, safe } from "../../../model/message.ts";
 import { Deferrals } from "../../../scheduler/jobs/deferrals.ts";
 import { makingRoom, RETRY_MS } from "../../../scheduler/jobs/retries.ts";
 import { dueTime, isLate, timeText } from "../../../scheduler/jobs/timing.ts";
-import { runWhenFree, type ScheduleQueue, type VmsAtWork, Workers } from "../../../scheduler/jobs/workers.ts";
+import { runWhenFree, type ScheduleQueue, Workers } from "../../../scheduler/jobs/workers.ts";
 import type { Clock } from "../../../std/clock.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import type { SnapshotUseCases } from "../../../vm/interfaces/disk_use_cases.ts";
@@ -73,7 +73,6 @@ export class SnapshotSchedule {
   readonly #o: SnapshotScheduleOptions;
   readonly #deferrals: Deferrals;
   readonly #workers = new Workers();
-  readonly #atWork: VmsAtWork = new Map();
   #plans = new Map<string, PlanState>();
   #lastPass = 0;
 
@@ -132,9 +131,10 @@ export class SnapshotSchedule {
     if (due > clock() && !plan.mustPrune) return Math.min(due, clock() + RETRY_MS);
     return await runWhenFree({
       vm: plan.vm,
+      queue,
+      kind: "snapshot-job",
       // The place lasts for the deletions, or the chain would grow while backups follow each other.
-      queued: { queue, kind: SNAPSHOT.kind, keep: true },
-      atWork: this.#atWork,
+      firstStep: { kind: SNAPSHOT.kind, keep: true },
       takeWorker: () => this.#takeWorker(due),
       isWanted: () => this.#plans.get(plan.key) === plan && !closing?.aborted,
     }, (worker) => this.#run(plan, due, worker));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { busyCause, VmBusy, WorkInterrupted } from "../../../../lib/vm/queue/errors.ts";
-import { RESERVATION_MS } from "../../../../lib/vm/queue/lane.ts";
+import { RESERVATION_MS } from "../../../../lib/vm/queue/precedence.ts";
 import {
   LOCK_TIMEOUT_MS,
   type RunningWork,

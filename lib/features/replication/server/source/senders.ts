@@ -176,7 +176,8 @@ export class Senders {
     const { queue, work } = this.#site;
     await runWhenFree({
       vm,
-      queued: { queue, kind: "capture" },
+      queue,
+      firstStep: { kind: "capture" },
       takeWorker: () => this.#workers.take("cycles", CYCLES_MAX, state.dueAt),
       isWanted: () => !stop.signal.aborted && !work.isClosing && this.#records.has(vm) && !this.isBusy(vm),
       onWait(wait) {
