@@ -102,11 +102,15 @@ export class PoolRoom {
     const freeMiB = await this.freeMiB(pool) ?? DISK_MAX_MIB;
     const spareMiB = spareOf(freeMiB, promisedMiB);
     if (neededMiB <= spareMiB) return freeMiB;
-    const reserved = floorSize(Math.max(0, freeMiB - promisedMiB) - spareMiB);
-    const why = msg`that needs up to ${ceilSize(neededMiB)}, and only ${
-      safe(describeFree(freeMiB, promisedMiB))
-    }${safe(promisedMiB > 0 ? ", and" : ", of which")} ${safe(reserved)} are reserved for running guests`;
-    throw new VirtxError("no_space", why);
+    const reservedMiB = Math.max(0, freeMiB - promisedMiB) - spareMiB;
+    const free = describeFree(freeMiB, promisedMiB);
+    const why = msg`that needs up to ${ceilSize(neededMiB)}, and only ${safe(free)}`;
+    if (reservedMiB === 0) throw new VirtxError("no_space", why);
+    const reserved = msg`${safe(floorSize(reservedMiB))} are reserved for running guests`;
+    throw new VirtxError(
+      "no_space",
+      msg`${why}${safe(promisedMiB > 0 ? ", and" : ", of which")} ${reserved}`,
+    );
   }
 
   /**

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
-import { VirtxError } from "../../../model/error.ts";
-import { safe } from "../../../model/message.ts";
+import { errorDetail, VirtxError } from "../../../model/error.ts";
+import { msg, safe } from "../../../model/message.ts";
+import { ceilSize } from "../../../model/sizes.ts";
 import type { HeldSlot } from "../../../registry/work_slots.ts";
 import { delay } from "../../../std/delay.ts";
 import { alsoAbortedBy, notify } from "../../../std/notices.ts";
@@ -73,11 +74,23 @@ export class BackupFolds {
       }
     };
     await foldAll(false).catch(async (error) => {
+      if (!isNoSpace(error)) throw error;
       // Merging only the increments takes far less space, and still keeps the chain short.
-      if (isNoSpace(error)) await foldAll(true);
-      throw error;
+      await foldAll(true).catch((other) => isNoSpace(other) || Promise.reject(other));
+      throw await this.#withExpiredSize(error, vm, pool);
     });
     return isDone;
+  }
+
+  /** The lists no longer show the expired backups, so nothing else says why retention has freed no space. */
+  async #withExpiredSize(error: VirtxError, vm: string, pool: string): Promise<VirtxError> {
+    const expired = (await this.#graph(vm, pool)).backups.filter(({ isExpired }) => isExpired);
+    const mib = expired.flatMap(({ manifest }) => manifest.disks).reduce(
+      (sum, disk) => sum + disk.physical,
+      0,
+    );
+    const held = msg`expired backups keep ${ceilSize(mib)} until there is room to fold them`;
+    return new VirtxError("no_space", msg`${errorDetail(error)}; ${held}`, { cause: error });
   }
 
   /** Deletes a backup, after folding it into those that build on it. */
