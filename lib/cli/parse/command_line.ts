@@ -2,7 +2,7 @@
 import { suggest } from "../../model/suggest.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
 import { Input } from "../core/input.ts";
-import { flagElsewhere } from "./foreign.ts";
+import { adviceFor, flagElsewhere } from "./foreign.ts";
 import { similarFlag } from "./guesses.ts";
 
 /** What the arguments of a command ask for. */
@@ -109,9 +109,8 @@ export class CommandLine {
     const meant = spelling.startsWith("--")
       ? flagElsewhere(spelling, spellings) ?? similarFlag(spelling, spellings)
       : undefined;
-    const advice = meant === undefined
-      ? this.#command.arguments?.at(-1)?.unknownFlagHint
-      : `did you mean ${meant}?`;
+    const advice = adviceFor(this.#command.path.join(" "), spelling) ??
+      (meant === undefined ? this.#command.arguments?.at(-1)?.unknownFlagHint : `did you mean ${meant}?`);
     const hint = advice === undefined ? "" : ` (${advice})`;
     this.#messages.push(`${this.#command.path.join(" ")} has no flag ${spelling}${hint}`);
   }
@@ -135,14 +134,24 @@ export class CommandLine {
       for (const word of taken) this.#isChoice(argument.choices, word, `<${argument.name}>`);
       given.set(argument.name, taken);
     }
-    if (words.length > 0) {
-      const flag = this.#command.destinationFlag;
-      const hint = flag && !this.#values.has(flag) ? ` (did you mean --${flag} ${words[0]}?)` : "";
+    const [extra] = words;
+    if (extra !== undefined) {
+      const meant = this.#asFlag(extra);
+      const hint = meant === undefined ? "" : ` (did you mean ${meant}?)`;
       this.#messages.push(
-        `${this.#command.path.join(" ")}: unexpected argument ${JSON.stringify(words[0])}${hint}`,
+        `${this.#command.path.join(" ")}: unexpected argument ${JSON.stringify(extra)}${hint}`,
       );
     }
     return given;
+  }
+
+  /** The flag that takes an argument for which the command has no place. */
+  #asFlag(word: string): string | undefined {
+    if (word.includes("=") && this.#flags.some(({ name }) => name === "selector")) {
+      return `--selector ${word.replace(/^status=/, "state=")}`;
+    }
+    const flag = this.#command.destinationFlag;
+    return flag && !this.#values.has(flag) ? `--${flag} ${word}` : undefined;
   }
 }
 

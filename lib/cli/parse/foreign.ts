@@ -8,7 +8,7 @@
 /** Commands about VMs, by the words that other tools have for them. */
 const VM_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["ls ps ll dir", "vm list"],
-  ["show info inspect describe dominfo domstate config status", "vm get"],
+  ["show info inspect describe dominfo domstate config status pending", "vm get"],
   ["new add init run define", "vm create"],
   ["launch", "launch"],
   ["copy duplicate", "vm clone"],
@@ -20,6 +20,7 @@ const VM_WORDS: readonly (readonly [words: string, ours: string])[] = [
     "set modify change rename domrename setmem setvcpus setmaxmem resize hotplug attach-disk attach-interface",
     "vm update",
   ],
+  ["label annotate", "vm tag <vm> --set <name>=<value>"],
   ["dumpxml", "vm export"],
   ["vzdump", "vm backup"],
   ["restore qmrestore", "backup restore, or trash restore"],
@@ -74,6 +75,8 @@ const FIRST_WORDS: readonly (readonly [words: string, ours: string])[] = [
   ["pool pools datastore volume volumes", "storage"],
   ["users accounts", "user list"],
   ["sso", "oidc"],
+  ["auth", "whoami, or login"],
+  ["explain man", "help"],
   ["failover", "ha"],
   ["monitor", "event tail"],
   ["profile profiles context contexts remote remotes", "config"],
@@ -83,6 +86,33 @@ const FIRST_WORDS: readonly (readonly [words: string, ours: string])[] = [
 export const IMMUTABLE: ReadonlyMap<string, string> = new Map([
   ["image", "images cannot be changed; add a new one with virtx image create"],
 ]);
+
+/** Habits for which there is no one command or flag. Each has the command's words, and what follows them. */
+const ADVICE: readonly (readonly [commands: readonly string[], words: string, advice: string])[] = [
+  [
+    ["", "vm"],
+    "unlock",
+    "VMs have no lock to clear; virtx operation list --state running shows what they wait for",
+  ],
+  [
+    [""],
+    "api query",
+    "use curl --unix-socket /run/virtxd/virtxd.sock http://localhost/vms; /docs has the routes",
+  ],
+  [["vm list"], "-w --watch", "did you mean virtx vm watch?"],
+  [
+    ["vm list", "host list"],
+    "-A -a --all-namespaces --all-projects",
+    "it lists those of the whole cluster anyway",
+  ],
+  [["vm log"], "-f --follow", "virtx vm watch follows its state, and virtx vm console the guest's output"],
+];
+
+/** @param command its words, or those of the group that lacks the word */
+export function adviceFor(command: string, word: string): string | undefined {
+  return ADVICE.find(([commands, words]) => commands.includes(command) && words.split(" ").includes(word))
+    ?.[2];
+}
 
 /** The command here for a word of other tools, or undefined if none is known to have it. */
 export function commandElsewhere(word: string, noun: string): string | undefined {
@@ -97,6 +127,7 @@ export function commandElsewhere(word: string, noun: string): string | undefined
     ]],
     secret: [["add", "secret create"]],
     preset: [["add", "preset create"]],
+    config: [["get-contexts current-context view list ls get", "config show"]],
     cluster: [["get show info health", "cluster status"]],
     ha: [["get show list ls", "ha status"]],
   };

@@ -4,7 +4,7 @@ import type { Catalogue, Noun } from "../core/command.ts";
 import { type Alias, ALIASES } from "./aliases.ts";
 import { CommandLine, type CommandRequest, type Mistake } from "./command_line.ts";
 import { withDerivedVerbs } from "./derived_verbs.ts";
-import { commandElsewhere, IMMUTABLE } from "./foreign.ts";
+import { adviceFor, commandElsewhere, IMMUTABLE } from "./foreign.ts";
 import { findCommand } from "./synonyms.ts";
 import { onlyReads, similarVerb } from "./guesses.ts";
 
@@ -155,7 +155,8 @@ function translated(arg: string, { flags }: Alias): readonly string[] {
 
 /** @param about the group in which the word was looked for, if any */
 function unknown(word: string, about: readonly string[], meant: string | undefined): Mistake {
-  const hint = meant === undefined ? "" : ` (did you mean "${meant}"?)`;
+  const advice = adviceFor(about.join(" "), word) ?? (meant && `did you mean "${meant}"?`);
+  const hint = advice ? ` (${advice})` : "";
   const what = [...about, "command"].join(" ");
   return { kind: "mistake", messages: [`there is no ${what} ${JSON.stringify(word)}${hint}`], about };
 }

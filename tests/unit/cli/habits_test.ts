@@ -78,6 +78,20 @@ Deno.test("habits from other tools get a hint", () => {
   assert.match(answer("vm exec web1 ls -l"), /put -- before/);
   assert.match(answer("vm ssh web1 ls -a"), /put -- before/);
   assert.match(answer("vm register web1 virt2"), /did you mean --host virt2/);
+  const hints = {
+    "vm unlock web1": /no lock to clear/,
+    "vm pending web1": /"kind":"run".*"path":\["vm","get"\]/,
+    "vm label web1 owner=ann": /vm tag <vm> --set/,
+    "vm logs web1 -f": /virtx vm watch/,
+    "vm list -w": /virtx vm watch/,
+    "vm list -A": /whole cluster/,
+    "vm list status=running": /--selector state=running/,
+    "auth status": /whoami/,
+    "config get-contexts": /config show/,
+    "explain vm": /did you mean ..help/,
+    "api /vms": /curl --unix-socket/,
+  };
+  for (const [line, hint] of Object.entries(hints)) assert.match(answer(line), hint);
 });
 
 Deno.test("each destination flag is one of its command", () => {
