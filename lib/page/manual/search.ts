@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import MiniSearch, { type SearchOptions } from "minisearch";
+import MiniSearch, { type SearchOptions, type SearchResult } from "minisearch";
 import type { ManualSection } from "../../model/manual_section.ts";
+import { type Concept, conceptsOf, toTerm, WORD } from "./vocabulary.ts";
 
 /** A section of the manual that matches a query. */
 export interface SearchHit {
@@ -11,12 +12,20 @@ export interface SearchHit {
   readonly excerpt: readonly string[];
 }
 
-const WORD = /[\p{L}\p{N}]+/gu;
+interface Match {
+  readonly score: number;
+  readonly terms: readonly string[];
+}
 
-/** People type whole questions, and a section does not have to contain these words to answer one. */
-const STOP_WORDS = new Set(
-  "a an and are can do does for how i in is it my of on or the to what when why with".split(" "),
-);
+/** By the index of the section. */
+type Matches = ReadonlyMap<number, Match>;
+
+/** Bounds the time for a pasted log. */
+const CONCEPTS_MAX = 16;
+/** A word of this length may be the beginning of a longer one. */
+const PREFIX_MIN = 4;
+/** How much a word counts for a section if only another section of its page has it. */
+const ELSEWHERE_ON_PAGE = 0.25;
 
 /** Pages that mention nearly everything. They rank below the page that explains the subject. */
 const SECONDARY_PAGES = /^(internals\/|reference\/(cli|compatibility|engine-defects)|release-notes|upgrade)/;
@@ -54,18 +63,10 @@ export class ManualSearch {
     return await ManualSearch.of(await response.json());
   }
 
-  /** The sections that have all words of the query, best first. Without any, typing errors are allowed. */
+  /** The sections that have the most of the query's words, above all of its rare ones, best first. */
   find(query: string, limit: number): readonly SearchHit[] {
-    const options: SearchOptions = {
-      combineWith: "AND",
-      prefix: (term) => term.length >= 3,
-      boost: { page: 2, heading: 3, topics: 3 },
-      boostDocument: (id) => SECONDARY_PAGES.test(this.#sections[id]?.path ?? "") ? SECONDARY_WEIGHT : 1,
-    };
-    const exact = this.#index.search(query, options);
-    const results = exact.length > 0
-      ? exact
-      : this.#index.search(query, { ...options, fuzzy: (term) => term.length >= 5 && 0.25 });
+    const matches = conceptsOf(query).slice(0, CONCEPTS_MAX).map((concept) => this.#match(concept));
+    const results = this.#rank(matches.filter(({ size }) => size > 0));
     const hits: SearchHit[] = [];
     const hitsByPage = new Map<string, number>();
     for (const { id, terms } of results) {
@@ -82,13 +83,47 @@ export class ManualSearch {
     }
     return hits;
   }
-}
 
-/** The form in which a word is indexed: lower case and singular. Undefined for a stop word. */
-function toTerm(word: string): string | undefined {
-  const lowerCase = word.toLowerCase();
-  if (STOP_WORDS.has(lowerCase)) return undefined;
-  return lowerCase === "vms" ? "vm" : lowerCase.replace(/(?<=..[^s])s$/, "");
+  /** A word that the manual does not have may be a typing error. */
+  #match({ typed, synonyms }: Concept): Matches {
+    const search = (text: string, options?: SearchOptions): readonly SearchResult[] =>
+      this.#index.search(text, { combineWith: "AND", boost: { page: 2, heading: 3, topics: 3 }, ...options });
+    const exact = [
+      ...search(typed, { prefix: (term) => term.length >= PREFIX_MIN }),
+      ...synonyms.flatMap((synonym) => search(synonym)),
+    ];
+    const results = exact.length > 0 ? exact : search(typed, { fuzzy: (term) => term.length >= 5 && 0.25 });
+    const matches = new Map<number, Match>();
+    for (const { id, score, terms, queryTerms } of results) {
+      // MiniSearch adds up the scores of a phrase's words, and multiplies that by their number.
+      const mean = score / queryTerms.length ** 2;
+      const known = matches.get(id) ?? { score: 0, terms: [] };
+      matches.set(id, { score: Math.max(known.score, mean), terms: [...known.terms, ...terms] });
+    }
+    return matches;
+  }
+
+  /** @param all the matches of each concept */
+  #rank(all: readonly Matches[]): readonly (Match & { readonly id: number })[] {
+    const pageOf = (id: number): string => this.#sections[id]?.page ?? "";
+    const concepts = all.map((matches) => {
+      const inPages = new Map<string, number>();
+      for (const [id, { score }] of matches) {
+        inPages.set(pageOf(id), Math.max(score, inPages.get(pageOf(id)) ?? 0));
+      }
+      return { matches, inPages };
+    });
+    const ids = new Set(all.flatMap((matches) => [...matches.keys()]));
+    return Array.from(ids, (id) => {
+      const scores = concepts.map(({ matches, inPages }) =>
+        Math.max(matches.get(id)?.score ?? 0, ELSEWHERE_ON_PAGE * (inPages.get(pageOf(id)) ?? 0))
+      );
+      const weight = SECONDARY_PAGES.test(this.#sections[id]?.path ?? "") ? SECONDARY_WEIGHT : 1;
+      // With the roots, several words that match go before one that matches very well.
+      const score = weight * scores.reduce((sum, one) => sum + Math.sqrt(one), 0) ** 2;
+      return { id, score, terms: all.flatMap((matches) => matches.get(id)?.terms ?? []) };
+    }).sort((a, b) => b.score - a.score);
+  }
 }
 
 function excerptOf(text: string, terms: ReadonlySet<string>): readonly string[] {
