@@ -284,7 +284,7 @@ export function createApp(o: ApiOptions): Api {
     ownersOf: owners,
     operationOf,
     batchRules: batches.ruleSources,
-    inNameOf: (sender) => batches.inNameOf(sender),
+    inNameOf: (sender, options) => batches.inNameOf(sender, options),
     forwarder,
     gateway,
     inventory,

@@ -23,6 +23,8 @@ import { BatchRequests, type SendRequest } from "./requests.ts";
 import { WAIT_IF_BUSY } from "../../http/headers.ts";
 import { currentRequester } from "../../vm/queue/requester.ts";
 
+type SenderOptions = Pick<Connection, "expectsRefusals">;
+
 /** After a longer outage, nobody expects a batch to continue. */
 const RESUME_MS = 300_000;
 const HEARTBEAT_MS = 30_000;
@@ -161,9 +163,9 @@ export class Batches {
   }
 
   /** Sends requests as a batch does, for as long as the sender's token is valid. */
-  inNameOf(sender: Pick<Requester, "principal" | "client">): SendRequest {
+  inNameOf(sender: Pick<Requester, "principal" | "client">, options?: SenderOptions): SendRequest {
     const requester = requesterOf(sender, this.#o.access);
-    const send = this.#sender(requester);
+    const send = this.#sender(requester, options);
     return (request) => {
       const objection = lostAccess(requester, this.#o.access, false);
       if (objection) throw new VirtxError("denied", msg`Cannot continue: ${safe(objection)}`);
@@ -253,14 +255,14 @@ export class Batches {
     return new BatchRequests(this.#sender(requester), signal);
   }
 
-  #sender(requester: Requester): SendRequest {
+  #sender(requester: Requester, options?: SenderOptions): SendRequest {
     const { access, send } = this.#o;
     return (request) => {
       // What has begun is followed to its end, even if its user's login has ended since.
       const principal = currentPrincipal(requester, access) ??
         (request.method === "GET" ? withoutLogin(requester) : undefined);
       if (requester.waitsIfBusy) request.headers.append("prefer", WAIT_IF_BUSY);
-      return send(request, { loopback: false, principal, client: () => requester.client });
+      return send(request, { ...options, loopback: false, principal, client: () => requester.client });
     };
   }
 

@@ -105,6 +105,7 @@ export class Auditing implements Disposable {
 
   /** Call this when a request is answered. */
   end(exchange: Exchange, status: number): void {
+    if (exchange.readsOnly && exchange.connection.expectsRefusals) return;
     const isFirst = this.#visits.isFirst(exchange);
     const details = this.#begun.get(exchange);
     const wasBegun = this.#begun.delete(exchange);

@@ -57,6 +57,8 @@ export interface Connection {
   readonly certificate?: string | undefined;
   /** The client's address, or undefined on a unix socket. */
   client(): string | undefined;
+  /** Whether virtxd itself tries what the user may read. A refusal is then no attempt by the user. */
+  readonly expectsRefusals?: boolean | undefined;
   /** Controls the connection. Undefined if the listener does not supervise it. */
   readonly held?: RequestsOfConnection | undefined;
   /** Accepts a WebSocket that the request asks for. Undefined if the runtime can do it. */

@@ -131,6 +131,19 @@ const RESULT_KINDS: Readonly<Record<SearchResult["kind"], readonly [IconName, st
   snapshot_job: ["snapshot", "Snapshot job", "backups/snapshot-jobs"],
   image: ["disc", "Image", "storage/images"],
   deleted_vm: ["trash", "Deleted VM", "storage/trash"],
+  snapshot: ["snapshot", "Snapshot", "backups/snapshots"],
+  pool: ["storage", "Pool", "storage/pools"],
+  backup_target: ["archive", "Backup target", "backups/targets"],
+  vault: ["archive", "Vault", "backups/vaults"],
+  remote: ["cluster", "Remote", "replication/remotes"],
+  address_set: ["shield", "Address set", "networks/address-sets"],
+  port_forward: ["network", "Port forward", "networks/forwards"],
+  user: ["lock", "User", "access/users"],
+  team: ["lock", "Team", "access/teams"],
+  token: ["lock", "Token", "access/tokens"],
+  secret: ["lock", "Secret", "settings/secrets"],
+  preset: ["settings", "Preset", "settings/presets"],
+  notification_target: ["alert", "Notification target", "settings/notifications"],
 };
 
 function resultEntry({ kind, name, uuid, trash, field, text }: SearchResult): Entry {

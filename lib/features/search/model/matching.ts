@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a query matches, and in which order the results come. Pure. */
 import type { SearchResult } from "../../../model/api.gen.ts";
+import { Subnet } from "../../../model/definition/subnet.ts";
 import { isTag, type Vmdef } from "../../../model/vm.ts";
+import type { SearchWord } from "./words.ts";
 
 /** In the order of results that match equally well. */
 export const SEARCH_KINDS = [
@@ -13,8 +15,22 @@ export const SEARCH_KINDS = [
   "snapshot_job",
   "image",
   "deleted_vm",
+  "snapshot",
+  "pool",
+  "backup_target",
+  "vault",
+  "remote",
+  "address_set",
+  "port_forward",
+  "user",
+  "team",
+  "token",
+  "secret",
+  "preset",
+  "notification_target",
 ] as const;
 
+/** A host of an earlier version rejects the results of other hosts if they have any other field. */
 export const SEARCH_FIELDS = ["name", "tag", "address", "network", "note", "selector", "id"] as const;
 
 /** How much of a long text is shown on each side of a match. */
@@ -29,15 +45,6 @@ export interface Searchable extends Pick<SearchResult, "kind" | "name" | "uuid" 
   readonly texts: readonly SearchText[];
 }
 
-export function wordsOfQuery(query: string): readonly string[] {
-  return query.toLowerCase().split(/\s+/).filter((word) => word !== "");
-}
-
-/** Whether a word may be a part of an IP address. Only then are guests and networks asked for theirs. */
-export function isAddressLike(word: string): boolean {
-  return /^[\da-f.:]+$/.test(word) && /\d\.|:/.test(word);
-}
-
 /** A VM's tags as name=value, and its UUID. */
 export function vmTexts(
   { uuid, custom }: { readonly uuid: string } & Pick<Vmdef, "custom">,
@@ -49,7 +56,10 @@ export function vmTexts(
 }
 
 /** Undefined unless each word is in one of the object's texts. The result shows the best of those. */
-export function match({ texts, ...object }: Searchable, words: readonly string[]): SearchResult | undefined {
+export function match(
+  { texts, ...object }: Searchable,
+  words: readonly SearchWord[],
+): SearchResult | undefined {
   let best: { readonly text: SearchText; readonly word: string; readonly rank: number } | undefined;
   for (const word of words) {
     let isFound = false;
@@ -57,7 +67,7 @@ export function match({ texts, ...object }: Searchable, words: readonly string[]
       const rank = rankOf(text, word);
       if (rank === undefined) continue;
       isFound = true;
-      if (best === undefined || rank < best.rank) best = { text, word, rank };
+      if (best === undefined || rank < best.rank) best = { text, word: word.text, rank };
     }
     if (!isFound) return undefined;
   }
@@ -70,15 +80,20 @@ export function byRelevance(a: SearchResult, b: SearchResult): number {
 }
 
 /** The whole name, a whole value, the start of the name, a part of it, and last any other text. */
-function rankOf([field, text]: SearchText, word: string): number | undefined {
+function rankOf([field, text]: SearchText, { text: word, addresses, mac }: SearchWord): number | undefined {
   const lower = text.toLowerCase();
+  const own = addresses && field === "address" ? Subnet.parse(lower) : undefined;
+  if (own && addresses?.overlaps(own)) return own.size === addresses.size ? 1 : 4;
+  if (mac && field === "id" && lower.includes(mac)) return lower === mac ? 1 : 4;
+  // Nearly every word is a part of some path.
+  if (field === "id" && lower.includes("/") && !word.includes("/")) return undefined;
   if (!lower.includes(word) || field === "id" && word.length < ID_MIN) return undefined;
   if (field === "name") return lower === word ? 0 : lower.startsWith(word) ? 2 : 3;
   return lower === word || lower.endsWith(`=${word}`) ? 1 : 4;
 }
 
 function excerpt(text: string, word: string): string {
-  const at = text.toLowerCase().indexOf(word);
+  const at = Math.max(0, text.toLowerCase().indexOf(word));
   const start = Math.max(0, at - CONTEXT);
   const end = at + word.length + CONTEXT;
   const part = text.slice(start, end).toWellFormed().replaceAll(/\s+/g, " ");

@@ -10,14 +10,13 @@ import { int32, text, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import {
   byRelevance,
-  isAddressLike,
   match,
   SEARCH_FIELDS,
   SEARCH_KINDS,
   type Searchable,
   vmTexts,
-  wordsOfQuery,
 } from "../model/matching.ts";
+import { isAddressLike, type SearchWord, wordsOfQuery } from "../model/words.ts";
 import type { HostSearch } from "../server/host_search.ts";
 import { searchableObjects } from "../server/objects.ts";
 
@@ -32,9 +31,11 @@ const Query = z.strictObject({
 const ResultSchema = z.object({
   kind: z.enum(SEARCH_KINDS).openapi({ description: "What it is" }),
   name: text("Its name"),
-  uuid: Uuid.optional(),
+  uuid: Uuid.optional().openapi({ description: "That of a VM or host. For a snapshot: that of its VM" }),
   trash: text("For a deleted VM: its entry in the trash. Without one, it only has backups").optional(),
-  field: z.enum(SEARCH_FIELDS).openapi({ description: "What matches best. id: a UUID or a MAC address" }),
+  field: z.enum(SEARCH_FIELDS).openapi({
+    description: "What matches best. id: a UUID, a MAC address or a path",
+  }),
   text: text("That field, or the part of it around the match"),
   rank: int32("How well it matches; 0 is best"),
 }).openapi("SearchResult");
@@ -58,7 +59,7 @@ const ResultsSchema = z.object({
 export function addSearchOperations(api: RouteContext, search: HostSearch): void {
   const { endpoints, inventory } = api;
   const ownShare = async (
-    words: readonly string[],
+    words: readonly SearchWord[],
   ): Promise<{ readonly items: readonly SearchResult[] }> => ({
     items: await search.find(words, words.some(isAddressLike) ? await api.vms.addresses() : []),
   });
@@ -70,8 +71,9 @@ export function addSearchOperations(api: RouteContext, search: HostSearch): void
     path: "/search",
     tag: "Service",
     summary: "Search VMs and other objects",
-    description: "Finds VMs by name, tag, note, address, network, MAC address and UUID. Also finds hosts, " +
-      "networks, firewall groups, jobs, images, and deleted VMs. Only what the user may list is searched.",
+    description:
+      "Finds VMs by name, tag, note, address, network, MAC address, disk and UUID, and all other " +
+      "objects that have a name. Addresses are compared by value. Only what the user may list is searched.",
     query: Query.extend({ limit: integer(`The most results; by default ${DEFAULT_LIMIT}`, 1, 10_000) }),
     isFiltered: true,
     answers: { 200: { description: "The best first", schema: ResultsSchema } },
@@ -79,7 +81,7 @@ export function addSearchOperations(api: RouteContext, search: HostSearch): void
     const words = wordsOfQuery(q);
     const vms = visibleVms(api, principal);
     const requests = new BatchRequests(
-      api.inNameOf({ principal, client: connection.client() }),
+      api.inNameOf({ principal, client: connection.client() }, { expectsRefusals: true }),
       request.signal,
     );
     const [ofHosts, listed] = await Promise.all([

@@ -5,8 +5,10 @@ import type { HostMonitor, LocalDomain } from "../../../host/monitor.ts";
 import type { SearchResult } from "../../../model/api.gen.ts";
 import type { VmAddresses } from "../../../model/guest.ts";
 import { networkOf } from "../../../model/network.ts";
+import { allDisks } from "../../../model/vm.ts";
 import { delay } from "../../../std/delay.ts";
 import { match, type SearchText, vmTexts } from "../model/matching.ts";
+import type { SearchWord } from "../model/words.ts";
 
 /** How many definitions are parsed before other requests get their turn. */
 const PARSED_AT_ONCE = 20;
@@ -21,7 +23,7 @@ export class HostSearch {
   }
 
   /** @param guests the addresses that the running guests have */
-  async find(words: readonly string[], guests: readonly VmAddresses[]): Promise<readonly SearchResult[]> {
+  async find(words: readonly SearchWord[], guests: readonly VmAddresses[]): Promise<readonly SearchResult[]> {
     const addresses = new Map(guests.map(({ uuid, addresses }) => [uuid, addresses]));
     const found: SearchResult[] = [];
     let parsed = 0;
@@ -42,7 +44,8 @@ export class HostSearch {
 }
 
 function definitionTexts(uuid: string, xml: string): readonly SearchText[] {
-  const { nets, description, cloud_init } = showDomain(uuid, xml).def;
+  const { def } = showDomain(uuid, xml);
+  const { nets, description, cloud_init } = def;
   const addresses = [
     ...nets.flatMap(({ ip, extra_ips = [] }) => [ip, ...extra_ips]),
     cloud_init?.address,
@@ -53,6 +56,7 @@ function definitionTexts(uuid: string, xml: string): readonly SearchText[] {
       address ? [["address", address.replace(/\/\d+$/, "")]] : []
     ),
     ...nets.flatMap((net): SearchText[] => [["network", networkOf(net) ?? net.name], ["id", net.mac]]),
+    ...allDisks(def).map(({ path }): SearchText => ["id", path]),
     ...description ? [["note", description] as const] : [],
   ];
 }

@@ -110,6 +110,28 @@ Deno.test("a selection is listed, searched, updated, reverted and cleaned up", a
     assert.equal(await found("192.0.2."), "vm:db:address");
     assert.equal(await found("aa:bb:01"), "vm:web2:id");
     assert.equal(await found("lan"), "network:lan:name");
+    for (const mac of ["52-54-00-AA-BB-01", "5254.00aa.bb01", "525400AABB01", "AA-BB-01"]) {
+      assert.equal(await found(mac), "vm:web2:id", mac);
+    }
+    for (const address of ["192.000.002.007", "192.0.2.7/24", "192.0.2.0/28", "192.0.2.7:22"]) {
+      assert.equal(await found(address), "vm:db:address", address);
+    }
+    assert.equal(await found("192.0.2.16/28"), "");
+    assert.equal(await found("/vms/ds/db/disk0"), "vm:db:id");
+    assert.equal(await found("qcow2"), "");
+    await virtx("team set zed-team --tag team=zed");
+    await virtx("user invite zed --role viewer");
+    await virtx("token create zed-script --role viewer");
+    await virtx("preset set zed-small --memory 1GiB");
+    await virtx("firewall address-set create zed-office 2001:db8::/64");
+    assert.equal(
+      await found("zed"),
+      "user:zed:name address_set:zed-office:name team:zed-team:name token:zed-script:name preset:zed-small:name",
+    );
+    assert.equal(await found("[2001:0DB8:0:0::0007]:443"), "address_set:zed-office:address");
+    assert.match(await found("vms"), /^pool:vms:name/);
+    const { stderr } = await runInProcess("search zed", { env });
+    assert.equal(stderr, "", "every list can be searched");
     await virtx("vm delete web2 --storage --now --yes");
     assert.equal(await found("web2"), "deleted_vm:web2:name");
     assert.match(await virtx("search invoices -o csv"), /,'=SUM\(invoices\)$/);
@@ -130,7 +152,9 @@ Deno.test("a selection is listed, searched, updated, reverted and cleaned up", a
       return items.map(({ name }: never) => name);
     };
     assert.deepEqual(await names("prod"), ["web1"]);
-    for (const query of ["192.0.2.7", "suspect", "web2", "nightly", "lan"]) {
+    assert.deepEqual(await names("zed"), ["zed-small"], "everybody may list the presets");
+    assert.doesNotMatch(await virtx("audit -o json"), /UserList|TokenList|BackupJobList/);
+    for (const query of ["192.0.2.7", "suspect", "web2", "nightly", "lan", "/vms/ds/db"]) {
       assert.deepEqual(await names(query), []);
     }
     assert.deepEqual((await get("/snapshots")).items.map(({ vmname }: never) => vmname), ["web1"]);
