@@ -4,6 +4,8 @@ import axe from "axe-core";
 import { type Browser as Chromium, type BrowserContext, chromium, type Page } from "playwright-core";
 import { BROWSER_PACKAGES, ensureOnly } from "../../../scripts/packages.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
+import { shellWord } from "../../../lib/model/operand.ts";
+import { TempDir } from "../../support/temp_dir.ts";
 
 /** A guest takes a minute to boot on a busy machine. */
 const PATIENCE_MS = 120_000;
@@ -11,11 +13,14 @@ const WIDE = { width: 1440, height: 900 }, NARROW = { width: 375, height: 740 };
 
 /** If this variable names a directory, {@link Browser.inspect} puts screenshots there. */
 const SCREENSHOTS = Deno.env.get("VIRTX_SCREENSHOTS");
+const WITHOUT_NETLINK = `${import.meta.dirname}/without_netlink.ts`;
 
 /** Debian's Chromium. It notes all that a page must never do. */
 export class Browser implements AsyncDisposable {
   readonly #chromium: Chromium;
   readonly #offences: string[] = [];
+  /** With their errors. They explain a page that stays blank. */
+  readonly failedRequests: string[] = [];
 
   private constructor(launched: Chromium) {
     this.#chromium = launched;
@@ -30,9 +35,12 @@ export class Browser implements AsyncDisposable {
     ];
     // The certificates of a lab are those of its own authority, and workers get no exception by the context.
     args.push("--ignore-certificate-errors", "--disable-gpu");
-    return new Browser(
-      await chromium.launch({ executablePath: "/usr/bin/chromium", args, timeout: PATIENCE_MS }),
-    );
+    await using dir = await TempDir.create();
+    const executablePath = dir.at("chromium");
+    const wrapper = [Deno.execPath(), "run", "--allow-all", "--no-check", "--no-config", WITHOUT_NETLINK];
+    const script = `#!/bin/sh\nexec ${wrapper.map(shellWord).join(" ")} /usr/bin/chromium "$@"\n`;
+    await Deno.writeTextFile(executablePath, script, { mode: 0o755 });
+    return new Browser(await chromium.launch({ executablePath, args, timeout: PATIENCE_MS }));
   }
 
   /** A person with cookies of their own, who only means to talk to this origin, and perhaps one other. */
@@ -52,6 +60,10 @@ export class Browser implements AsyncDisposable {
       if (![origin, other].includes(new URL(request.url()).origin)) {
         this.#offences.push(`request to ${request.url()}`);
       }
+    });
+    context.on("requestfailed", (request) => {
+      const { errorText = "" } = request.failure() ?? {};
+      if (errorText !== "net::ERR_ABORTED") this.failedRequests.push(`${request.url()}: ${errorText}`);
     });
     return context;
   }

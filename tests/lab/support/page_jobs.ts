@@ -19,7 +19,11 @@ export class PageJobs {
     const fn = async (): Promise<void> => {
       await this.page.goto(path);
       await work().catch(async (cause) => {
-        throw new Error(`The page shows:\n${await this.page.locator("body").innerText()}`, { cause });
+        const shown = await this.page.locator("body").innerText();
+        const failed = this.browser.failedRequests.splice(0).slice(-5).map((one) =>
+          `\nFailed request: ${one}`
+        );
+        throw new Error(`The page shows:\n${shown}${failed.join("")}`, { cause });
       });
       this.browser.assertBlameless();
     };
