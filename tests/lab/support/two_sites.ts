@@ -230,12 +230,14 @@ export class TwoSites implements AsyncDisposable {
     await vm.must("vm start");
   }
 
-  /** Cuts the power of a host until disposed. */
-  async powerCut(n: number): Promise<AsyncDisposable> {
+  /** Cuts the power of a host until disposed. @param onBoot is called before its daemon starts */
+  async powerCut(n: number, onBoot?: () => Promise<void>): Promise<AsyncDisposable> {
     await this.hosts.host(n).crash();
     return {
       [Symbol.asyncDispose]: async () => {
-        await this.hosts.boot(n, DAEMON);
+        await this.lab.lab.boot(this.hosts.host(n));
+        await onBoot?.();
+        await this.hosts.startDaemon(n, DAEMON);
         await CliHost.set(this.hosts, n);
       },
     };

@@ -114,14 +114,7 @@ export class Scene implements AsyncDisposable {
 
   /** Cuts the power of a host. It boots with its pool when the result is disposed. */
   async cutPower(n: number): Promise<AsyncDisposable> {
-    const cut = await this.sites.powerCut(n);
-    return {
-      [Symbol.asyncDispose]: async () => {
-        await this.sites.lab.lab.boot(this.host(n));
-        this.held.use(await mountPool(this.host(n)));
-        await cut[Symbol.asyncDispose]();
-      },
-    };
+    return await this.sites.powerCut(n, async () => void this.held.use(await mountPool(this.host(n))));
   }
 
   async startJobs(): Promise<void> {
