@@ -92,7 +92,7 @@ export class MigrationPlanner {
     const request = await this.#describe(uuid, definition, options);
     const verdicts = await this.#ask(request, definition, options);
     const [best] = verdicts;
-    if (best === undefined || !best.fits) throw this.#refusal(verb, verdicts, options);
+    if (best === undefined || !best.fits) throw this.refusal(verb, verdicts, options);
     const { live, disks, tpm, nics, isDormant } = request.check;
     const reservesMemory = !isDormant &&
       this.#o.inventory.host(best.host)?.resources.memorybudget !== undefined;
@@ -101,7 +101,7 @@ export class MigrationPlanner {
     ) {
       // All hosts were asked, but only this one may reserve memory, activate volumes or take the TPM state.
       const ready = await this.#verdict(best.host, { ...request.check, follows: true });
-      if (!ready.fits) throw this.#refusal(verb, [ready], options);
+      if (!ready.fits) throw this.refusal(verb, [ready], options);
     }
     const { unlocked, autostart, copied } = request;
     return {
@@ -281,7 +281,8 @@ export class MigrationPlanner {
     return [...others, others.length < found.length ? { ...obstacle, soft: true } : obstacle];
   }
 
-  #refusal(verb: MessageLike, verdicts: readonly MigrationVerdict[], { host }: VmMigrateOptions): VirtxError {
+  /** The error for verdicts of which none fits. */
+  refusal(verb: MessageLike, verdicts: readonly MigrationVerdict[], { host }: VmMigrateOptions): VirtxError {
     const issues = verdicts.flatMap(({ name, obstacles }) =>
       obstacles.filter(({ soft }) => !soft)
         .map((obstacle) => fieldIssue("host", msg`${name}: ${messageAt(obstacle, "message")}`))

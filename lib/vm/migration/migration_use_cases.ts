@@ -161,10 +161,17 @@ export class MigrationUseCases {
 
   /**
    * A backup is not given up for a migration that no host would take. A libvirt that is busy may not tell.
+   * @throws VirtxError why no host can take it, since the end of the backup would not change that
    */
   async #mayInterrupt(uuid: string, options: VmMigrateOptions): Promise<boolean> {
-    if (!this.#o.queue.has(uuid, ...COPIES)) return true;
-    return await this.targets(uuid, options).then((all) => all.some(({ fits }) => fits), isAway);
+    const { queue, planner, vms } = this.#o;
+    if (!queue.has(uuid, ...COPIES)) return true;
+    const verdicts = await this.targets(uuid, options)
+      .catch((error) => isAway(error) ? undefined : Promise.reject(error));
+    if (verdicts === undefined || verdicts.some(({ fits }) => fits)) return true;
+    const refusal = planner.refusal(vms.what(uuid, "migrate"), verdicts, options);
+    if (isAway(refusal)) return false; // the host may be back when the backup has ended
+    throw refusal;
   }
 
   /** Follows a migration to its end, and aborts it if its operation is cancelled. */

@@ -279,4 +279,15 @@ Deno.test("each use case meets each running work as the table says", async (t) =
       assert.equal(monitor.domain(vm)?.runstate, Runstate.poweroff);
     });
   }
+
+  await t.step("a migration that no host takes says so, and leaves the backup alone", async () => {
+    const obstacle = { code: "device", message: "it lacks the device", soft: false } as const;
+    peers.verdicts.set(OTHER, { obstacles: [obstacle], load: 0.5, equipped: true });
+    using backup = queue.hold(vm, { kind: "backup", origin: "schedule" });
+    for (const sender of REQUESTS) {
+      const error = await begin(activities["a migration's checks"] ?? assert.fail(), sender).ended;
+      assert.match(String(error?.message), /it lacks the device/);
+    }
+    assert.ok(!backup.signal.aborted);
+  });
 });
