@@ -88,8 +88,8 @@ export function addObjectEdit<Spec, Body extends z.ZodType>(
   { objects, nameIn, check, exists, ...operation }: Omit<ObjectChange<z.ZodObject, Body>, "kind"> & {
     readonly objects: ClusterObjects<Spec>;
     readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
-    /** Refuses a request for reasons outside the object. */
-    readonly check?: (input: Input<z.ZodObject, Body>) => Promise<void>;
+    /** Refuses a request for reasons outside the object, or returns a warning. */
+    readonly check?: (input: Input<z.ZodObject, Body>) => Promise<MessageLike | void>;
     /** Whether what it creates or replaces is there. With it, the operation obeys `If-None-Match: *`. */
     readonly exists?: (now: Spec, input: Input<z.ZodObject, Body>) => boolean;
   },
@@ -102,13 +102,14 @@ export function addObjectEdit<Spec, Body extends z.ZodType>(
     failures: [...operation.failures ?? [], "conflict", "stale", "storage", "unavailable", "timeout"],
   }, (input, mode) =>
     endpoints.onStorage(msg`change ${safe(objects.kind.called)}`, async () => {
-      await check?.(input);
+      const warning = await check?.(input);
       await objects.change(nameIn(input), (now) => {
         if (mode.mustBeNew && exists?.(now, input)) {
           throw new VirtxError("already_exists", msg`Cannot create "${input.name}": it already exists`);
         }
         return edit(now, input);
       }, mode);
+      return warning;
     }));
 }
 

@@ -6,7 +6,6 @@ import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
 import { counted, nameList } from "../../cli/output/human.ts";
 import type { BodyOf } from "../../client/routes.ts";
 import { BACKUP_ROUTE, type BatchRoute } from "../../model/batch.ts";
-import { SHARED_ROOT } from "../../model/paths.ts";
 import { isTag } from "../../model/vm.ts";
 import { ApiError, ask } from "../live/api.ts";
 import type { Call } from "../live/calls.ts";
@@ -17,7 +16,7 @@ import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { showDialog } from "../parts/overlays.tsx";
-import { usePoolChoices } from "../parts/pool_choices.ts";
+import { defaultPoolOf, usePoolChoices } from "../parts/pool_choices.ts";
 import { linesOf } from "../parts/tags.tsx";
 import { ChipsField } from "../widgets/chips.tsx";
 import { TagsField } from "../widgets/vms.tsx";
@@ -111,9 +110,10 @@ function BackupForm(selection: Selection): JSX.Element {
   const options = usePoolChoices(vms[0]?.host, "backup");
   return (
     <FormDialog
+      key={defaultPoolOf(options)}
       title={`Back up ${namesOf(vms)}`}
       action="Back up"
-      initial={{ pool: SHARED_ROOT as string, full: false as boolean, compress: false as boolean }}
+      initial={{ pool: defaultPoolOf(options), full: false as boolean, compress: false as boolean }}
       fields={() => [
         { key: "pool", label: "Pool", options },
         { key: "full", label: "Full backup" },

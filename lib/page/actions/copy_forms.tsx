@@ -4,7 +4,7 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import { cloneDefinition } from "../../cli/definition/copy.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
-import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
+import { IMAGES_ROOT } from "../../model/paths.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { ask } from "../live/api.ts";
 import { call } from "../live/calls.ts";
@@ -13,7 +13,7 @@ import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { showDialog } from "../parts/overlays.tsx";
-import { usePoolChoices } from "../parts/pool_choices.ts";
+import { defaultPoolOf, usePoolChoices } from "../parts/pool_choices.ts";
 import { creating, isOff, readSizedVm } from "./definitions.ts";
 import { linesOf } from "../parts/tags.tsx";
 import { useReconnection } from "../parts/reconnection.ts";
@@ -77,10 +77,11 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
   const [wasOff] = useState(() => isOff(uuid));
   return (
     <FormDialog
+      key={defaultPoolOf(options)}
       title={`Back up ${name}`}
       action="Back up"
       initial={{
-        pool: SHARED_ROOT as string,
+        pool: defaultPoolOf(options),
         full: false as boolean,
         incremental: false as boolean,
         compress: false as boolean,

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { amount } from "../../cli/output/human.ts";
+import { ask } from "../live/api.ts";
 import { useJson } from "../live/answers.ts";
 import { cluster } from "../live/store.ts";
 import type { Pool } from "../../model/api.gen.ts";
@@ -7,7 +8,7 @@ import { SHARED_ROOT } from "../../model/paths.ts";
 
 export type Choices = readonly (readonly [value: string, text: string])[];
 
-/** The pools of a host that can take something, by path. Backups need files. */
+/** The pools of a host that can take something. Backups need files, and their default comes first. */
 export function usePoolChoices(host: string | undefined, use: "backup" | "copy" | "empty"): Choices {
   const { items = [], network = [], lvm = [] } =
     useJson("GET /storage", host ? { query: { host } } : undefined).value ?? {};
@@ -19,9 +20,26 @@ export function usePoolChoices(host: string | undefined, use: "backup" | "copy" 
     use !== "backup" && failed?.refuses_disks === true;
   const offered = files.filter((pool) => !isRefused(pool) || pool.path === SHARED_ROOT)
     .filter((pool) => use === "backup" || !pool.backups_only);
-  return [...offered, ...use === "backup" ? [] : [...network, ...lvm]].map((pool) => {
-    const { path, free } = pool;
-    if (isRefused(pool)) return [path, `${path} (check failed)`];
-    return [path, free === undefined ? path : `${path} (${amount(free)} free)`];
-  });
+  const pools = use === "backup" ? bestForBackupsFirst(offered) : [...offered, ...network, ...lvm];
+  return pools.map((pool) => isRefused(pool) ? [pool.path, `${pool.path} (check failed)`] : choiceOf(pool));
+}
+
+/** The pools of the cluster that can take backups, their default first. */
+export async function backupPoolChoices(): Promise<Choices> {
+  return bestForBackupsFirst((await ask("GET /storage")).items).map(choiceOf);
+}
+
+export function defaultPoolOf(choices: Choices): string {
+  return choices[0]?.[0] ?? SHARED_ROOT;
+}
+
+/** A working pool that is only for backups, or else /vms. Any other may be meant for disks. */
+function bestForBackupsFirst(pools: readonly Pool[]): readonly Pool[] {
+  const rankOf = ({ path, backups_only, free }: Pool): number =>
+    backups_only && free !== undefined ? -free : path === SHARED_ROOT ? 1 : 2;
+  return pools.toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
+function choiceOf({ path, free }: Pool): Choices[number] {
+  return [path, free === undefined ? path : `${path} (${amount(free)} free)`];
 }

@@ -5,7 +5,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { given } from "../../../std/given.ts";
 import { policySentences, RULES_OFF } from "../model/policy.ts";
-import { showWarning } from "./warning.ts";
+import { showWarning } from "../../../cli/changes/answer_warning.ts";
 
 /** `user policy`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {

@@ -18,7 +18,7 @@ import { reachText, readableScopeText, scopeText } from "../../../model/access/s
 import type { InvitedUser, UserAccount, UserCredentials } from "../../../model/api.gen.ts";
 import { ignoring, VirtxError } from "../../../model/error.ts";
 import { credentialsText } from "../model/left_behind.ts";
-import { showWarning } from "./warning.ts";
+import { showWarning } from "../../../cli/changes/answer_warning.ts";
 
 export async function invite(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();

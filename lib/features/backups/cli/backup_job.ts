@@ -12,6 +12,7 @@ import { isForPeople } from "../../../cli/output/format.ts";
 import { counted } from "../../../cli/output/human.ts";
 import { countOf } from "../../../cli/output/units.ts";
 import { eitherFlag } from "../../../cli/changes/either_flag.ts";
+import { showWarning } from "../../../cli/changes/answer_warning.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { isInvalid } from "../../../model/error.ts";
 
@@ -29,7 +30,7 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     compress: eitherFlag(input, "compress", "no-compress"),
     fullevery: countOf(input.string("full-every"), "--full-every"),
   };
-  await cluster.call("PUT /backup-jobs/{name}", { name, body });
+  showWarning(context, await cluster.send("PUT /backup-jobs/{name}", { name, body }));
   reportJob(context.printer, name, (await cluster.call("GET /backup-jobs")).items);
   return ExitCode.ok;
 }

@@ -123,6 +123,9 @@ export function addBackupJobOperations(
       if (target && !await backupTargets.of(target)) {
         throw new VirtxError("not_found", msg`There is no backup target "${target}"`);
       }
+      if (input.body.pool !== undefined || target || await backupJobs.of(input.name)) return;
+      const advice = msg`choose a pool on other storage, or an off-site target`;
+      return msg`its backups go to ${SHARED_ROOT}, and would be lost with the disks that are there; ${advice}`;
     },
   }, (now, input) => {
     // Clients that do not know `only` mean all that their selector matches.

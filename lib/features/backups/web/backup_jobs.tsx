@@ -20,7 +20,8 @@ import {
   scheduleField,
   selectorFields,
 } from "../../../page/objects/jobs.tsx";
-import { filePools } from "../../../page/objects/pools.tsx";
+import { SHARED_ROOT } from "../../../model/paths.ts";
+import { backupPoolChoices, defaultPoolOf } from "../../../page/parts/pool_choices.ts";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, countIn, NAME, orNone } from "../../../page/objects/values.ts";
 import { localTimeZone } from "../../../page/widgets/schedule.tsx";
@@ -79,7 +80,11 @@ export function BackupJobs(): JSX.Element {
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /objects/backup-jobs/{name}", { name: old }) : undefined;
   const job = { ...JOB_DEFAULTS, ...read?.value.spec as Partial<BackupJob> };
-  const [pools, targets] = await Promise.all([filePools(job.pool), ask("GET /backup-targets")]);
+  const [choices, targets] = await Promise.all([backupPoolChoices(), ask("GET /backup-targets")]);
+  const pools = choices.some(([path]) => path === job.pool)
+    ? choices
+    : [[job.pool, job.pool] as const, ...choices];
+  const defaults = { pool: defaultPoolOf(choices), schedule: "02:30", daily: "7", compress: true };
   const before = {
     ...retentionValues(job),
     ...coverageValues(job),
@@ -96,12 +101,9 @@ async function edit(old?: string): Promise<void> {
   showForm({
     title: old ? `Edit job ${old}` : "Add a backup job",
     action: old ? "Save" : "Add job",
-    initial: old ? before : { ...before, schedule: "02:30", timezone, daily: "7", compress: true },
+    initial: old ? before : { ...before, ...defaults, timezone },
     fields: (values) => [
       !old && { ...NAME, isHalf: false },
-      ...selectorFields(values, before),
-      scheduleField(values.timezone),
-      ...retentionFields().map((field) => ({ ...field, isHalf: !!field.isAdvanced })),
       { key: "pool", label: "Pool", isHalf: true, options: pools },
       {
         key: "target",
@@ -109,6 +111,9 @@ async function edit(old?: string): Promise<void> {
         isHalf: true,
         options: [["", "None"], ...targets.items.map(({ name }) => [name, name] as const)],
       },
+      ...selectorFields(values, before),
+      scheduleField(values.timezone),
+      ...retentionFields().map((field) => ({ ...field, isHalf: !!field.isAdvanced })),
       { key: "parallel", label: "Parallel backups per host", isHalf: true, isAdvanced: true },
       { key: "fullevery", label: "Full backup every N runs (0: never)", isHalf: true, isAdvanced: true },
       { key: "maxhosts", label: "Hosts at a time (0: all)", isHalf: true, isAdvanced: true },
@@ -124,7 +129,7 @@ async function edit(old?: string): Promise<void> {
     plan(v) {
       const edits = { ...!old && { selector: "" }, ...changed(before, v) }, shared = retentionChange(edits);
       const { name } = v;
-      const { pool, target, compress, allowstall } = edits;
+      const { pool = old ? undefined : v.pool, target, compress, allowstall } = edits;
       const maxhosts = countIn(edits, "maxhosts", 0);
       const fullevery = countIn(edits, "fullevery", 0);
       const parallel = countIn(edits, "parallel", 1);
@@ -156,6 +161,7 @@ async function edit(old?: string): Promise<void> {
         words: ["backup", "job", "set", name, ...own, ...shared.words],
         effects: !v.enabled ? ["The job does not run."] : [
           `${coveredText(v)} are backed up to ${v.pool}.`,
+          v.pool === SHARED_ROOT && !v.target && "The backups would be lost with the disks that are there.",
           v.target && `Each backup is also uploaded to ${v.target}.`,
           retentionEffect(v),
         ],

@@ -6,7 +6,6 @@ import { keepText } from "../../../model/storage/retention.ts";
 import { amount, counted } from "../../../cli/output/human.ts";
 import type { BackupTarget, BackupTargetSettings, OffsiteBackup } from "../../../model/api.gen.ts";
 import { parseUntil } from "../../../model/access/audit.ts";
-import { SHARED_ROOT } from "../../../model/paths.ts";
 import { writerOf, writerText } from "../model/offsite_writers.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
@@ -20,7 +19,7 @@ import type { FieldSpec } from "../../../page/parts/form_field.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { confirmed, dateText, reveal, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
-import { filePools } from "../../../page/objects/pools.tsx";
+import { backupPoolChoices, defaultPoolOf } from "../../../page/parts/pool_choices.ts";
 import { retentionChange, retentionEffect, retentionFields, retentionValues } from "./retention.ts";
 import { changed, countIn, invalid, NAME, parsed } from "../../../page/objects/values.ts";
 import { AddressField, type Scheme } from "../../../page/widgets/address.tsx";
@@ -200,12 +199,12 @@ async function fetchBackup(
   { vm, vmname, name, cluster, snapshot }: OffsiteBackup,
   asof: number | undefined,
 ): Promise<void> {
-  const options = await filePools();
+  const options = await backupPoolChoices();
   showForm({
     title: `Fetch backup ${name} of ${vmname}`,
     action: "Fetch",
     skipsDryRun: true,
-    initial: { pool: SHARED_ROOT },
+    initial: { pool: defaultPoolOf(options) },
     fields: () => [{ key: "pool", label: "Pool", options }],
     plan: ({ pool }) => ({
       call: call("POST /vms/{uuid}/backups/fetch", {

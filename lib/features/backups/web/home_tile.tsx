@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { counted, span } from "../../../cli/output/human.ts";
-import { useJson } from "../../../page/live/answers.ts";
+import { useAnswer } from "../../../page/live/answers.ts";
+import { ask } from "../../../page/live/api.ts";
 import { cluster } from "../../../page/live/store.ts";
 import type { HomeTileProps } from "../../../page/parts/feature.ts";
 import { maySee } from "../../../page/parts/sections.ts";
@@ -9,14 +10,22 @@ import { Tile } from "../../../page/parts/tile.tsx";
 
 /** The answer lists every VM that has no job. */
 const REFRESH_MS = 60_000;
+/** Keeps a batch of new VMs from causing a request for each. */
+const PAUSE_MS = 300;
 
 /** How many VMs have scheduled backups, and whether those work. */
 export function BackupTile({ problems }: HomeTileProps): JSX.Element | null {
   const isShown = maySee({ needs: "all VMs" });
-  const { value, error } = useJson("GET /backup-jobs", isShown ? {} : undefined, { everyMs: REFRESH_MS });
+  const total = cluster.vms.size;
+  // A VM that is newer than the answer must not count as covered.
+  const { value, error } = useAnswer(
+    isShown ? total : undefined,
+    async (signal) => ({ ...await ask("GET /backup-jobs", { signal }), total }),
+    { everyMs: REFRESH_MS, afterMs: PAUSE_MS },
+  );
   if (!isShown) return null;
   const jobs = value?.items ?? [];
-  const uncovered = value?.uncovered.filter(({ uuid }) => cluster.vms.has(uuid)).length;
+  const covered = value && Math.max(0, Math.min(total, value.total - value.uncovered.length));
   const faults =
     problems.filter(({ code, severity }) => code.startsWith("backup_") && severity !== "info").length;
   const disabled = jobs.filter(({ enabled }) => !enabled).length;
@@ -25,8 +34,8 @@ export function BackupTile({ problems }: HomeTileProps): JSX.Element | null {
     <Tile
       path="/ui/backups/jobs"
       title="VMs with scheduled backups"
-      value={uncovered === undefined ? undefined : cluster.vms.size - uncovered}
-      of={cluster.vms.size}
+      value={covered}
+      of={total}
       note={next < Infinity
         ? `Next job in ${span(Math.max(0, next - cluster.now))}`
         : value && "No backup job"}

@@ -2,11 +2,10 @@
 import { selectorText } from "../../../cli/changes/stored_selector.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
 import type { VaultUpdateOptions } from "../../../model/api.gen.ts";
-import { SHARED_ROOT } from "../../../model/paths.ts";
 import { call, readObject } from "../../../page/live/calls.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { showSecret } from "../../../page/objects/common.tsx";
-import { filePools } from "../../../page/objects/pools.tsx";
+import { backupPoolChoices, defaultPoolOf } from "../../../page/parts/pool_choices.ts";
 import { changed, invalid, NAME, orNone, parsed, sizeFlag, sizeIn } from "../../../page/objects/values.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
@@ -70,8 +69,8 @@ function invite(): void {
 }
 
 async function addSource(): Promise<void> {
-  const options = await filePools(SHARED_ROOT);
-  const before = { ...textsOf(SOURCE_DEFAULTS), token: "", name: "", pool: SHARED_ROOT };
+  const options = await backupPoolChoices();
+  const before = { ...textsOf(SOURCE_DEFAULTS), token: "", name: "", pool: defaultPoolOf(options) };
   showForm({
     title: "Become the vault of a cluster",
     action: "Add source",

@@ -6,6 +6,7 @@ import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { instant } from "../../../cli/output/human.ts";
 import type { View } from "../../../cli/output/printer.ts";
+import { showWarning } from "../../../cli/changes/answer_warning.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { hostNames } from "../../../client/hosts.ts";
 import { readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
@@ -15,7 +16,7 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const name = input.required("team");
   const body = { scope: await scopeIn(input, cluster), reset_scope: input.flag("reset-scope") || undefined };
-  await cluster.call("PUT /teams/{name}", { name, body });
+  showWarning(context, await cluster.send("PUT /teams/{name}", { name, body }));
   const team = await cluster.call("GET /teams/{name}", { name });
   const scope = readableScopeText(team.scope, hostNames(team.scope.hosts ? await cluster.hosts() : []));
   const next = team.members.length > 0 ? "" : `; add members with virtx user invite NAME --team ${name}`;
@@ -35,9 +36,10 @@ export async function list({ cluster: connect, printer, err, options }: Context)
   return ExitCode.ok;
 }
 
-export async function remove({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+export async function remove(context: Context, input: Input): Promise<ExitCode> {
+  const { cluster, printer } = context;
   const name = input.required("team");
-  await (await cluster()).call("DELETE /teams/{name}", { name });
+  showWarning(context, await (await cluster()).send("DELETE /teams/{name}", { name }));
   printer.done({ name }, `${sanitize(name)}: deleted; its VMs and images stay`);
   return ExitCode.ok;
 }

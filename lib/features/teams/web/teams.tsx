@@ -57,9 +57,12 @@ function Teams(): JSX.Element {
 
 async function edit(listed?: Team): Promise<void> {
   const { value: old, etag } = listed ? await readTagged("GET /teams/{name}", { name: listed.name }) : {};
+  const [network, another] = old ? [] : (await ask("GET /networks")).items;
   const initial = {
     name: old?.name ?? "",
     ...scopeValues(old?.scope),
+    // Among several networks, the wrong one would join the team to others.
+    ...network && !another && { net: network.name },
     private: old ? !!old.scope.private : true,
   };
   const completed = (values: typeof initial): Parameters<typeof scopeOf>[0] => ({
@@ -93,6 +96,7 @@ async function edit(listed?: Team): Promise<void> {
         words: ["team", ...old ? ["update", name, "--reset-scope"] : ["create", name], ...scopeFlags],
         effects: [
           `Scope: ${scopeWords(scope)}.`,
+          scope?.networks?.length === 0 && "Its VMs can have no network, unless you grant it one.",
           !!old?.members.length && "Its members get the change within 5 s.",
         ],
         done: `Team ${name} was saved.`,

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Context } from "../../../cli/core/command.ts";
-import { sanitize } from "../../../cli/output/sanitize.ts";
-import { warningIn } from "../../../http/warning_text.ts";
+import type { Context } from "../core/command.ts";
+import { sanitize } from "../output/sanitize.ts";
+import { warningIn } from "../../http/warning_text.ts";
 
 /** Shows the warning of an answer. Returns it for a JSON document, or null if there is none. */
 export function showWarning({ err }: Context, { headers }: { readonly headers: Headers }): string | null {
