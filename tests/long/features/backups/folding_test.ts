@@ -29,9 +29,11 @@ Deno.test("a job stays incremental, and every kept backup has the data of its in
   const nextBackup = async (): Promise<Backup> => {
     const made = await until("a new backup, and its retention", async () => {
       const all = await listed();
-      return all.filter(({ job }) => job).length > KEPT
-        ? undefined
-        : all.find(({ name }) => !moments.has(name));
+      const own = all.filter(({ job }) => job);
+      // A suspect backup never takes the place of a good one.
+      const good = own.filter(({ doubt }) => !doubt);
+      const kept = new Set([...own.slice(-KEPT), ...good.slice(-KEPT)]);
+      return own.length > kept.size ? undefined : all.find(({ name }) => !moments.has(name));
     }, 90_000);
     moments.set(made.name, vm.content);
     return made;

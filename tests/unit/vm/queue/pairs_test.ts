@@ -281,7 +281,7 @@ Deno.test("each use case meets each running work as the table says", async (t) =
   }
 
   await t.step("a migration that no host takes says so, and leaves the backup alone", async () => {
-    const obstacle = { code: "device", message: "it lacks the device", soft: false } as const;
+    const obstacle = { code: "device", message: "it lacks the device" } as const;
     peers.verdicts.set(OTHER, { obstacles: [obstacle], load: 0.5, equipped: true });
     using backup = queue.hold(vm, { kind: "backup", origin: "schedule" });
     for (const sender of REQUESTS) {
