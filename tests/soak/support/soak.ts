@@ -21,6 +21,8 @@ import { Scene } from "./scene.ts";
 
 const MINUTE_MS = 60_000;
 const IDLE_MS = 2 * MINUTE_MS;
+/** A job that is disabled would not finish a fold that has had to wait for a reader. */
+const HARDLY_EVER = "0 0 29 2 *";
 
 /** A run that has not seen these has proved nothing. */
 const REQUIRED_WORK = [
@@ -133,7 +135,7 @@ class Soak {
     this.#journal.note("the jobs end");
     await scene.run(
       "a",
-      `for job in long minutely offsite; do virtx backup job set $job --disable; done
+      `for job in long minutely offsite; do virtx backup job set $job --schedule '${HARDLY_EVER}'; done
       virtx snapshot job set regular --disable
       virtx vm update web --backup-verify none`,
     );
