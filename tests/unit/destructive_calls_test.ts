@@ -96,7 +96,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/trash_entries.ts": [2, "its own probe"],
   "storage/trash_removal.ts": [4, "moves to the trash; unlinks only for a permanent deletion"],
   "storage/drivers/lvm/volumes.ts": [3, "an unfinished volume, or one that is deleted on request"],
-  "storage/drivers/rbd/connections.ts": [4, "its own key files"],
+  "storage/drivers/rbd/client_configs.ts": [4, "its own key files"],
   "storage/drivers/rbd/creator.ts": [1, "the image that it has just created, proven by its note"],
   "storage/drivers/rbd/trash.ts": [1, "the marked image, and only from RBD's trash"],
   "storage/work_directories.ts": [2, "its work directories"],

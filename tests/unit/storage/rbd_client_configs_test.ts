@@ -20,7 +20,7 @@ Deno.test("the file with a pool's key follows a new key, and is removed with the
   await using configs = new ClientConfigs(pools, await Deno.makeTempDir());
   const { file } = await configs.of("rbd://vms/web.disk0");
   assert.match(await Deno.readTextFile(file), /^key = key1$/m);
-  assert.equal((await Deno.stat(file)).mode! & 0o777, 0o600);
+  assert.equal(Number((await Deno.stat(file)).mode) & 0o777, 0o600);
 
   stored = [{ ...pool, revision: "2" }];
   changed();
