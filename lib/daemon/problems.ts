@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ProblemUseCases } from "../api/routes/problems.ts";
-import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { virtxdAway } from "../model/cluster/host_condition.ts";
+import { HostViews } from "../problems/host_views.ts";
 import { LocalProblems } from "../problems/local_problems.ts";
 import { type HostView, ProblemList } from "../problems/problem_list.ts";
-import { once } from "../std/once.ts";
 import { regularly } from "../std/regularly.ts";
 import { systemTimers as timers } from "../std/timers.ts";
 import { parse } from "../wire/check.ts";
@@ -19,8 +17,6 @@ import { hasOtherHosts } from "../model/remedies/problem_remedies.ts";
 
 const ANNOUNCE_MS = 1_000, ANSWER_MS = 3_000;
 const ANSWER_MAX_BYTES = 64 * 1024 * 1024;
-/** How long a host that has shut down in an orderly way may be rebooting. */
-const REBOOT_MS = 600_000;
 
 type MarkMuted = (problems: readonly ClusterProblem[]) => readonly ClusterProblem[];
 
@@ -70,8 +66,17 @@ export function openProblems(
     if (peer.prototype) throw new VirtxError("unimplemented", "it runs openSUSE/virtx");
     return await peers.askJson(peer, { path, timeoutMs: ANSWER_MS, signal }, ANSWER_MAX_BYTES);
   };
-  const shutdowns = new Map<string, number>();
-  const hosts = () => hostViews(parts, shutdowns);
+  const views = held.use(
+    new HostViews({
+      self,
+      inventory,
+      conditionsOf: (host) => cluster.conditionsOf(host),
+      digestOf: (host) => cluster.problemsDigestOf(host),
+      settings: () => parts.objects.hostSettings.cached,
+      timers,
+    }),
+  );
+  const hosts = () => views.all();
   let markMuted: MarkMuted = (problems) => problems;
   const merged = new ProblemList({
     self,
@@ -95,28 +100,4 @@ export function openProblems(
     return merged.snapshot().problems;
   };
   return { merged, hosts, ask, local, list, useMutes: (mark) => markMuted = mark };
-}
-
-/** @param shutdowns when each host was first seen to be shut down, by the monotonic clock */
-function hostViews(
-  { hostUuid, inventory, cluster, objects }: LocalHost & OtherHosts & SharedStorage,
-  shutdowns: Map<string, number>,
-): HostView[] {
-  const settings = once(() => objects.hostSettings.cached);
-  return Array.from(inventory.hosts(), ({ uuid, def: { name }, cstate, ts }): HostView => {
-    const conditions = cluster.conditionsOf(uuid);
-    const isInMaintenance = settings().get(uuid)?.maintenance !== undefined;
-    const view = { uuid, name, conditions, digest: cluster.problemsDigestOf(uuid), isInMaintenance };
-    const isMachineUp = cstate === HostState.active;
-    if (uuid === hostUuid || isMachineUp && !virtxdAway(conditions)) {
-      shutdowns.delete(uuid);
-      return view;
-    }
-    const { reason, since } = conditions[0] ??
-      { reason: "it is shut down, or has left the cluster", since: ts };
-    const mayBeRebooting = conditions.length === 0 &&
-      timers.now() - shutdowns.getOrInsert(uuid, timers.now()) < REBOOT_MS;
-    const severity = isInMaintenance || mayBeRebooting ? "warning" : "critical";
-    return { ...view, isMachineUp, down: { reason, since, severity } };
-  });
 }
