@@ -110,7 +110,7 @@ export function startWatchers(
     const local = [directories.state, directories.run, "/var/lib/libvirt", "/var/log/libvirt"];
     every(30_000, "check what the host has left", async () => {
       const host = inventory.host(monitor.uuid);
-      if (host) await reportExhaustion({ libc, health, directories: local }, host);
+      if (host) await reportExhaustion({ libc, health, directories: local }, host, monitor.demands());
     });
   }
   // Most kinds are never used. One listing shows which of them have no directory.

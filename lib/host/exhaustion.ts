@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Warns of what a host uses up over months, before its guests notice. */
 import type { FaultCause, Health } from "../diagnostics/health.ts";
-import { Message, type MessageLike, msg, safe } from "../model/message.ts";
+import { mention, Message, type MessageLike, msg, safe } from "../model/message.ts";
 import type { Host } from "../model/cluster/host.ts";
 import { isFull } from "../model/storage/pool.ts";
 import { floorSize } from "../model/sizes.ts";
+import type { NamedDemand } from "./memory_problems.ts";
 import type { Libc } from "../posix/libc.ts";
 import { lacksInodes } from "../posix/structs.ts";
 
@@ -26,16 +27,17 @@ export interface ExhaustionOptions {
 export async function reportExhaustion(
   { libc, health, directories }: ExhaustionOptions,
   host: Host,
+  vms: readonly NamedDemand[],
 ): Promise<void> {
   const report = (
-    code: "host_memory_low" | "conntrack_full" | "host_disk_full",
+    code: "conntrack_full" | "host_disk_full",
     lack: MessageLike,
     causes: readonly FaultCause[] = [],
   ): void => {
     if (Message.from(lack).text === "") health.clear(code);
     else health.report(code, { code, reason: msg`host ${host.def.name} ${lack}`, causes });
   };
-  report("host_memory_low", safe(memoryLack(host)));
+  reportLowMemory(health, host, vms);
   report("conntrack_full", safe(conntrackLack(libc)));
   const lacks = await spaceLacks(libc, directories);
   const causes = Array.from(
@@ -46,11 +48,22 @@ export async function reportExhaustion(
   report("host_disk_full", all && `is running out of disk space: it has ${all}`, causes);
 }
 
-function memoryLack({ resources: { memory, memorybudget } }: Host): string {
-  const availableMiB = memorybudget?.available ?? Infinity;
-  return availableMiB < Math.max(MEMORY_LOW_MIB, MEMORY_LOW_SHARE * memory.total)
-    ? `has only ${floorSize(availableMiB)} of memory available, so guests may be swapped out or killed`
-    : "";
+function reportLowMemory(health: Health, { def, resources }: Host, vms: readonly NamedDemand[]): void {
+  const availableMiB = resources.memorybudget?.available ?? Infinity;
+  if (availableMiB >= Math.max(MEMORY_LOW_MIB, MEMORY_LOW_SHARE * resources.memory.total)) {
+    return void health.clear("host_memory_low");
+  }
+  const reason = msg`host ${def.name} has only ${
+    floorSize(availableMiB)
+  } of memory available, so guests may be
+    swapped out or killed`;
+  // Hugepages do not return to the host when their guest ends.
+  const [largest] = vms.filter(({ active, hugepages }) => active && !hugepages)
+    .sort((a, b) => b.residentMiB - a.residentMiB);
+  const vm = largest && mention.vm(largest.name, largest.uuid);
+  const remedy = largest && msg`The largest guest is VM "${vm}" with ${floorSize(largest.residentMiB)} in use:
+    stop it, shrink it with [virtx vm update ${vm} --memory SIZE], or end what else takes the memory`;
+  health.report("host_memory_low", { code: "host_memory_low", reason, ...remedy && { remedy } });
 }
 
 function conntrackLack(libc: ExhaustionOptions["libc"]): string {

@@ -9,7 +9,7 @@ import { ceilSize, floorSize } from "../model/sizes.ts";
 /** How many VMs a problem names. */
 const NAMED_MAX = 5;
 
-type NamedDemand = VmDemand & { readonly name: string; readonly uuid?: string };
+export type NamedDemand = VmDemand & { readonly name: string; readonly uuid?: string };
 
 /**
  * Reports the VMs that are too large for this host, and memory that is overcommitted. Both are allowed, so

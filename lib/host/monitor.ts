@@ -377,6 +377,11 @@ export class HostMonitor implements AsyncDisposable {
     return this.#here.domains.demand(uuid);
   }
 
+  /** The same for all its VMs. */
+  demands(): readonly LedgerVm[] {
+    return [...this.#here.domains.demands()];
+  }
+
   /** See {@link MemoryLedger.isDormant}. */
   isDormant(uuid: string): boolean {
     const vm = this.demand(uuid);
@@ -391,8 +396,12 @@ export class HostMonitor implements AsyncDisposable {
       return;
     }
     this.#reported = { host, revision: this.#revision };
-    const demands = [...this.#here.domains.demands()];
-    reportMemoryProblems(health, this.withPresentVms(host), demands, (vm) => this.memory.isDormant(vm));
+    reportMemoryProblems(
+      health,
+      this.withPresentVms(host),
+      this.demands(),
+      (vm) => this.memory.isDormant(vm),
+    );
   }
 
   /** Samples all figures: one round trip to libvirt, and one for each domain that runs. */

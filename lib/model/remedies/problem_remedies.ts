@@ -47,8 +47,9 @@ export function hasOtherHosts(inventory: { hosts(): Iterable<unknown> }): boolea
 export function remedyInCluster(code: ProblemCode, remedy: Message, hasOthers: boolean): Message {
   if (!hasOthers) return ON_SINGLE_HOST[code] ?? remedy;
   const more = WITH_OTHER_HOSTS[code];
-  // If no guest takes the CPUs, moving one frees nothing.
-  if (code === "host_cpu_busy" && !remedy.subjects.some(({ kind }) => kind === "vm")) return remedy;
+  // If no guest takes the CPUs or the memory, moving one frees nothing.
+  const needsGuest = code === "host_cpu_busy" || code === "host_memory_low";
+  if (needsGuest && !remedy.subjects.some(({ kind }) => kind === "vm")) return remedy;
   return more ? msg`${remedy}. You can also ${more}` : remedy;
 }
 

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { reportExhaustion } from "../../../lib/host/exhaustion.ts";
+import { messageAt } from "../../../lib/model/message.ts";
+import { remedyInCluster } from "../../../lib/model/remedies/problem_remedies.ts";
 import { agedHost } from "../../support/placement.ts";
 import { hostEntry } from "../../support/vm_info.ts";
 
@@ -23,6 +25,7 @@ Deno.test("a host warns while it runs out of memory, tracked connections, disk s
     await reportExhaustion(
       { libc, health, directories: ["/var/log"] },
       hostEntry({ resources: agedHost("a", memory).resources }),
+      [],
     );
     return health.conditions.map(({ code, reason }) => `${code}: ${reason}`).join();
   };
@@ -31,4 +34,30 @@ Deno.test("a host warns while it runs out of memory, tracked connections, disk s
   assert.match(await look({ bytes: 2 ** 20 }), /^host_disk_full: .* 1 MiB in \/var\/log$/);
   assert.match(await look({ inodes: 3 }), /^host_disk_full: .* 3 inodes in \/var\/log$/);
   assert.equal(await look({}), "");
+});
+
+Deno.test("a host that is low on memory names the guest whose end would free the most", async () => {
+  const guest = (name: string, residentMiB: number, more = {}) => ({
+    name,
+    residentMiB,
+    vcpus: 1,
+    memoryMiB: 4_096,
+    hugepages: false,
+    active: true,
+    mhzUsed: 0,
+    ...more,
+  });
+  const remedyWith = async (...vms: ReturnType<typeof guest>[]): Promise<string> => {
+    const health = new Health();
+    const libc = { findKernelFile: () => undefined, fileSystem: () => Promise.resolve(undefined) };
+    const host = hostEntry({ resources: agedHost("a", 100).resources });
+    await reportExhaustion({ libc, health, directories: [] }, host, vms);
+    return remedyInCluster("host_memory_low", messageAt(health.conditions[0] ?? {}, "remedy"), true).text;
+  };
+  const others = [guest("huge", 3_000, { hugepages: true }), guest("off", 3_000, { active: false })];
+  assert.match(
+    await remedyWith(guest("web", 500), guest("db", 2_048), ...others),
+    /^The largest guest is VM "db" with 2 GiB in use: .* virtx vm update db --memory SIZE, .* migrate VMs/,
+  );
+  assert.equal(await remedyWith(...others), "End the processes that take the memory");
 });
