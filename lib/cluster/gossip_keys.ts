@@ -56,7 +56,7 @@ export class GossipKeys {
     const { file, removals, health, log } = this.#o;
     try {
       const removed = Math.max(0, ...removals());
-      if (removed > (await file.read()).replaced) await this.#replace(removed);
+      if (removed > 0 && removed > (await file.read()).replaced) await this.#replace(removed);
       health.clear(CAUSE);
       return true;
     } catch (error) {
@@ -72,7 +72,11 @@ export class GossipKeys {
    * @throws VirtxError unavailable, for example if a host is away: it would not find the cluster again
    */
   async replace({ isDryRun }: Mode = {}): Promise<void> {
-    if (!isDryRun) return await this.#replace(this.#o.clock());
+    if (!isDryRun) {
+      await this.#replace(this.#o.clock());
+      this.#o.health.clear(CAUSE);
+      return;
+    }
     await using agent = await this.#o.agent();
     await this.#requireRight(agent);
   }
