@@ -218,7 +218,7 @@ export const PROBLEM_CODES = {
   host_memory_low: [
     "warning",
     "Host is low on memory",
-    msg`Stop or shrink VMs, or end what else takes the memory`,
+    msg`End the processes that take the memory`,
   ],
   host_outdated: ["info", "Host needs an upgrade", msg`Upgrade the host; until then, poll its /readyz`],
   host_overcommitted: [
@@ -422,7 +422,7 @@ export const PROBLEM_CODES = {
     "Shared storage is not responding",
     msg`Check the storage server, and the mount at /vms`,
   ],
-  token_expiring: ["info", "Token expires soon", msg`Extend it with [virtx token update], or revoke it`],
+  token_expiring: ["info", "Token expires soon", msg`Extend it with [virtx token update], or replace it`],
   tpm_not_mirrored: [
     "warning",
     "TPM state is not copied",

@@ -26,6 +26,7 @@ export const REMEDY_ACTIONS = {
   "backup job set": ["admin", "backup-jobs"],
   "backup list": ["viewer", "vm"],
   "backup target add": ["admin"],
+  "backup target add --trust-file": ["admin", "backup-targets"],
   "backup target adopt": ["admin", "backup-targets"],
   "backup target check": ["admin", "backup-targets"],
   "backup target set": ["admin", "backup-targets"],

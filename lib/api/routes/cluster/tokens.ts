@@ -5,6 +5,7 @@ import type { StoredToken } from "../../../access/signed_list.ts";
 import { idOfToken } from "../../../access/token.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TOKENS } from "../../../model/access/kinds.ts";
+import { latestExpiryOf, LIFE_MAX_DAYS } from "../../../model/access/token_expiry.ts";
 import { mergedScope } from "../../../model/access/vm_scope.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
@@ -27,8 +28,6 @@ import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
 import type { NetworkGrants } from "../../pipeline/network_grants.ts";
 
-/** The longest time for which a token is valid. */
-const LIFE_MAX_DAYS = 366;
 const DAY_MS = 86_400_000;
 
 /** The part of {@link AccessControl} that the API uses. */
@@ -212,8 +211,7 @@ export function updatedGrant(
   { role = token.role, expires, scope: parts, reset_scope, team: joined }: TokenUpdateOptions,
   now: number,
 ): Pick<TokenRequest, "role" | "expires" | "scope" | "team"> {
-  // When the certificate itself expires is not recorded.
-  const latest = token.certificate ? token.expires : token.created + LIFE_MAX_DAYS * DAY_MS;
+  const latest = latestExpiryOf(token);
   if (expires !== undefined && (expires <= now || expires > latest)) {
     throw new VirtxError("invalid", `its expiry must be between now and ${dayOf(latest)}`);
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
-import { isDefect, logFailure } from "../../../diagnostics/defect.ts";
+import { isDefect, logFailure, unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Health } from "../../../diagnostics/health.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
@@ -20,6 +20,7 @@ import { installCommand } from "../../../posix/distribution.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import { unlessMissing } from "../../../posix/unless_missing.ts";
 import type { BackupObjects } from "./objects.ts";
+import { TrustExpiry } from "../../../pki/trust_expiry.ts";
 import type { HeldSlot, SlotState, WorkSlots } from "../../../registry/work_slots.ts";
 import type { ClusterSecrets } from "../../../secrets/cluster_secrets.ts";
 import type { SecretService } from "../../../secrets/secret_service.ts";
@@ -124,6 +125,9 @@ export class Targets {
   readonly #o: TargetsOptions;
   readonly #ownership: Ownership;
   readonly #reported = new Set<string>();
+  readonly #certificates: TrustExpiry;
+  /** By target, what its login trusted when it could last be read. */
+  #trusted: ReadonlyMap<string, string> = new Map();
   /** By target. */
   readonly #polls = new KeyedMutex();
   /** When to look next whether a repository's snapshots of older versions are recorded. */
@@ -131,6 +135,7 @@ export class Targets {
 
   constructor(options: TargetsOptions) {
     this.#o = options;
+    this.#certificates = new TrustExpiry(options.health, options.clock);
     this.#ownership = new Ownership(options.store, options.identity);
     this.locks = new TargetLocks({ ...options, loginOf: (target) => this.#loginOf(target) });
   }
@@ -384,12 +389,31 @@ export class Targets {
       health?.clear(`others in ${name}`);
       this.locks.clearReports(name);
     }
+    await this.#reviewCertificates([...cached.values()]);
     if (cached.size > 0 && !await unlessMissing(Deno.stat(RESTIC))) {
       const reason = msg`off-site backups need restic; ${safe(installCommand(["restic"]))}`;
       return void health?.report("restic", { code: "restic_missing", reason });
     }
     health?.clear("restic");
     await Promise.all(Array.from(cached.values(), (target) => this.#attend(target, track)));
+  }
+
+  async #reviewCertificates(targets: readonly StoredTarget[]): Promise<void> {
+    const trusted = new Map<string, string>();
+    for (const target of targets.filter(({ url }) => /^(s3|rest):/.test(url))) {
+      // A login that cannot be read fails the uploads, which report that.
+      const login = await this.#loginOf(target).catch(unlessDefect(this.#o.log, "cannot read a login"));
+      trusted.set(target.name, (login ? login.trust : this.#trusted.get(target.name)) ?? "");
+    }
+    this.#trusted = trusted;
+    this.#certificates.review(targets.map(({ name, url }) => ({
+      key: `backup-targets/${name}`,
+      pem: trusted.get(name) ?? "",
+      what: msg`the certificate that backup target "${name}" trusts`,
+      subject: `object:backup-targets/${name}`,
+      remedy: msg`Give the target its successor, together with its credentials:
+        [virtx backup target add ${mention.value(name)} ${mention.value(url)} --trust-file FILE]`,
+    })));
   }
 
   /** The locks come first, because a check can take hours. They are extended during it, too. */

@@ -4,7 +4,12 @@ import { useState } from "preact/hooks";
 import { Field } from "../../../page/parts/forms.tsx";
 import { keepText } from "../../../model/storage/retention.ts";
 import { amount, counted } from "../../../cli/output/human.ts";
-import type { BackupTarget, BackupTargetSettings, OffsiteBackup } from "../../../model/api.gen.ts";
+import type {
+  BackupTarget,
+  BackupTargetOptionsLogin,
+  BackupTargetSettings,
+  OffsiteBackup,
+} from "../../../model/api.gen.ts";
 import { parseUntil } from "../../../model/access/audit.ts";
 import { writerOf, writerText } from "../model/offsite_writers.ts";
 import { ask } from "../../../page/live/api.ts";
@@ -71,7 +76,7 @@ export function BackupTargets(): JSX.Element {
               : "Never"],
         ]}
         actions={[ADD_TARGET]}
-        rowActions={({ name }) => [
+        rowActions={({ name, url }) => [
           {
             label: "Browse",
             may: "admin",
@@ -93,6 +98,7 @@ export function BackupTargets(): JSX.Element {
             run: () =>
               edit(name),
           },
+          { label: "Replace credentials", may: "admin", run: () => replaceLogin(name, url) },
           confirmed("Remove", `target ${name}`, {
             confirmWith: name,
             call: call("DELETE /backup-targets/{name}", { name }),
@@ -257,6 +263,40 @@ function loginFields(url: string): readonly FieldSpec<typeof NO_LOGIN>[] {
   return fields.flatMap((field) => field ? { ...field, issue: `login.${field.key}` } : []);
 }
 
+/** @throws ApiError for the field */
+function loginIn(
+  values: typeof NO_LOGIN,
+): { readonly login: BackupTargetOptionsLogin; readonly words: readonly string[] } {
+  const { url, password, again } = values;
+  if (password !== again) throw invalid("again", "The passwords do not match");
+  const [user, key, trust, region] = [values.user, values.key, values.trust, values.region]
+    .map((text) => text.trim() || undefined);
+  return {
+    login: { url, password, user, key, trust, region },
+    words: flags({ user, region, "key-file": key && "KEY_FILE", "trust-file": trust && "TRUST_FILE" }),
+  };
+}
+
+/** The login is one secret, which no client can read. So all of it has to be entered again. */
+function replaceLogin(name: string, url: string): void {
+  showForm({
+    title: `Replace the credentials of target ${name}`,
+    action: "Replace",
+    skipsDryRun: true,
+    initial: { ...NO_LOGIN, url },
+    fields: (values) => loginFields(values.url).map((field) => ({ ...field, isAdvanced: false })),
+    plan(values) {
+      const { login, words } = loginIn(values);
+      return {
+        call: call("PUT /backup-targets/{name}", { name, body: { login, settings: {} } }),
+        words: ["backup", "target", "add", name, login.url, ...words],
+        effects: ["They are only stored if they open the same repository. Its settings and backups stay."],
+        done: `Target ${name} has new credentials.`,
+      };
+    },
+  });
+}
+
 const LOCK = {
   key: "lockdays",
   label: "Object Lock in days",
@@ -291,7 +331,7 @@ async function edit(old?: string): Promise<void> {
     plan(v): Plan {
       const edits = changed(before, v), shared = retentionChange(edits), { appendonly } = edits;
       const lockdays = countIn(edits, "lockdays", 0);
-      const { name, url, password } = v, settings = { ...shared.body, appendonly, lockdays };
+      const { name, url } = v, settings = { ...shared.body, appendonly, lockdays };
       const words = [
         ...shared.words,
         ...flags({ "append-only": appendonly, "no-append-only": appendonly === false }),
@@ -303,24 +343,15 @@ async function edit(old?: string): Promise<void> {
         const change = call("PUT /backup-targets/{name}/settings", { name, body: settings }, read?.etag);
         return { call: change, words: ["backup", "target", "set", name, ...words], effects: [kept], done };
       }
-      if (password !== v.again) throw invalid("again", "The passwords do not match");
-      const [user, key, trust, region] = [v.user, v.key, v.trust, v.region].map((text) =>
-        text.trim() || undefined
-      );
+      const { login, words: loginWords } = loginIn(v);
       const asof = asOfIn(v);
       const add = call("PUT /backup-targets/{name}", {
         name,
-        body: { login: { url, password, user, key, trust, region }, settings, asof },
-      });
-      const login = flags({
-        user,
-        region,
-        "key-file": key && "KEY_FILE",
-        "trust-file": trust && "TRUST_FILE",
+        body: { login, settings, asof },
       });
       return {
         call: unlessTaken(add, name, async () => (await ask("GET /backup-targets")).items),
-        words: ["backup", "target", "add", name, url, ...login, ...asOfFlag(asof), ...words],
+        words: ["backup", "target", "add", name, url, ...loginWords, ...asOfFlag(asof), ...words],
         effects: [
           "The restic repository is opened or created.",
           kept,

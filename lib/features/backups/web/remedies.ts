@@ -8,6 +8,11 @@ export const REMEDIES: RemedyControls = {
   "backup job set": rowButton("Edit job", "backups/jobs", "Edit"),
   "backup list": screen("Backups", "backups/list"),
   "backup target add": form(ADD_TARGET),
+  "backup target add --trust-file": rowButton(
+    "Replace credentials",
+    "backups/targets",
+    "Replace credentials",
+  ),
   "backup target adopt": rowButton("Adopt backups", "backups/targets", "Browse"),
   "backup target check": rowButton("Check target", "backups/targets", "Check"),
   "backup target set": rowButton("Edit target", "backups/targets", "Edit"),

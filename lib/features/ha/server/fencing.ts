@@ -4,7 +4,9 @@ import { FENCE_OUTCOMES, FenceOutcomes } from "./fence/outcomes.ts";
 import { FenceDevices } from "./fence/devices.ts";
 import type { Presence } from "./fence/ports.ts";
 import { HostState } from "../../../model/enums.ts";
+import { mention, msg } from "../../../model/message.ts";
 import { HttpPeers } from "../../../peers/http_peers.ts";
+import { TrustExpiry } from "../../../pki/trust_expiry.ts";
 import { awaitedLater, inBackground } from "../../../std/background.ts";
 import { once } from "../../../std/once.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
@@ -16,13 +18,14 @@ import type { FencingUseCases } from "./use_cases.ts";
 const PROBE_MS = 1_000;
 /** How long the status waits for the predicted failover times. */
 const FORECAST_MS = 2_000;
+const EXPIRY_REVIEW_MS = 30_000;
 
 /**
  * Constructs the proofs of death other than an expired lease. Nothing is watched until the cluster has a
  * fence device.
  */
 export function openFencing(
-  { core, context: { log, metrics, health }, resources, on }: FeatureHost,
+  { core, context: { log, metrics, health, clock }, resources, on, every }: FeatureHost,
   ha: Pick<HaService, "wantsFence" | "wake">,
 ): FencingUseCases {
   const { hostUuid: self, inventory, storage: { leases }, secrets: { stored, service } } = core;
@@ -38,6 +41,22 @@ export function openFencing(
   const devices = stored && service &&
     new FenceDevices({ secrets: stored, service, hosts, presence, pool, outcomes });
   if (devices !== undefined) {
+    const certificates = new TrustExpiry(health, clock);
+    every(
+      EXPIRY_REVIEW_MS,
+      "check the CAs of fence devices",
+      () =>
+        certificates.review(devices.all.map(({ host, authority = "" }) => {
+          const name = mention.host(presence.nameOf(host), host);
+          return {
+            key: `fence of ${host}`,
+            pem: authority,
+            what: msg`the CA of the fence device of host ${name}`,
+            subject: `host:${host}`,
+            remedy: msg`Give the device its successor with [virtx host fence set ${name}]`,
+          };
+        })),
+    );
     const fencers = resources.use(new DisposableStack());
     let isStarted = false;
     const start = async () => {

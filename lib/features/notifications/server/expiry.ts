@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reports the credentials that are about to expire, and that nothing renews by itself. */
-import { X509Certificate } from "node:crypto";
 import type { AccessControl } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
 import type { Fault, Health } from "../../../diagnostics/health.ts";
-import { EXPIRY_NOTICE_MS, isShortLived } from "../../../model/access/token_expiry.ts";
+import { EXPIRY_NOTICE_MS, isShortLived, latestExpiryOf } from "../../../model/access/token_expiry.ts";
 import { homeOf } from "../../../model/access/visitor.ts";
 import { type Message, msg, safe } from "../../../model/message.ts";
+import { expiryOf, type Trusted, TrustExpiry } from "../../../pki/trust_expiry.ts";
 import { replacePrivateFile } from "../../../posix/private_file.ts";
 import { readIfAny } from "../../../posix/read_if_any.ts";
 import { type Clock, dayOf } from "../../../std/clock.ts";
@@ -38,17 +38,18 @@ export class Expiry {
   #uses: Map<string, number> | undefined;
   #hasUnsavedUses = false;
   #reported: ReadonlySet<string> = new Set();
-  /** The end of each PEM text, so that it is parsed once. */
-  readonly #ends = new Map<string, number>();
+  readonly #certificates: TrustExpiry;
   #clientCa: string | undefined;
 
   constructor(options: ExpiryOptions) {
     this.#o = options;
+    this.#certificates = new TrustExpiry(options.health, options.clock);
   }
 
   async review(): Promise<void> {
     const { health } = this.#o;
-    const faults = new Map([...await this.#tokenFaults(), ...await this.#certificateFaults()]);
+    this.#certificates.review(await this.#trusted());
+    const faults = new Map(await this.#tokenFaults());
     for (const key of this.#reported) if (!faults.has(key)) health.clear(key);
     for (const [key, fault] of faults) health.report(key, fault);
     this.#reported = new Set(faults.keys());
@@ -89,69 +90,46 @@ export class Expiry {
   async #tokenFaults(): Promise<(readonly [string, Fault])[]> {
     const uses = await this.#currentUses();
     const now = this.#o.clock();
-    return this.#lastingTokens.flatMap(({ id, name, expires }) => {
+    return this.#lastingTokens.flatMap((token) => {
+      const { id, name, expires } = token;
       const isInUse = now - (uses.get(id) ?? -Infinity) < IN_USE_MS;
       if (!isInUse || expires - now > EXPIRY_NOTICE_MS || now - expires > EXPIRED_MS) return [];
       const fault: Fault = {
         code: "token_expiring",
         subject: `object:tokens/${name}`,
-        ...endOf(msg`token "${name}"`, expires, now),
-        ...now >= expires && { remedy: msg`Make a new one of that name with [virtx token create]` },
+        ...expiryOf(msg`token "${name}"`, expires, now),
+        remedy: remedyFor(token, now),
       };
       return [[`expiry of tokens/${name}`, fault] as const];
     });
   }
 
-  async #certificateFaults(): Promise<(readonly [string, Fault])[]> {
-    const { clientCa, targets, clock } = this.#o;
+  async #trusted(): Promise<readonly Trusted[]> {
+    const { clientCa, targets } = this.#o;
     // The daemon reads it only at its start, too.
     this.#clientCa ??= clientCa === null ? "" : await readIfAny(clientCa).catch(() => "") ?? "";
-    const trusted = [
+    return [
       {
         key: "client-ca",
         pem: this.#clientCa,
         what: msg`the CA of client certificates`,
-        fault: { remedy: msg`Replace the file of client-ca on the host, and restart virtxd` },
+        remedy: msg`Replace the file of client-ca on the host, and restart virtxd`,
       },
       ...targets().map(({ name, ca = "" }) => ({
         key: `notify/${name}`,
         pem: ca,
         what: msg`the certificate that notification target "${name}" trusts`,
-        fault: { subject: `object:notify/${name}` as const },
+        subject: `object:notify/${name}` as const,
       })),
     ];
-    return trusted.flatMap(({ key, pem, what, fault }) => {
-      const expires = this.#ends.getOrInsertComputed(pem, lastEndIn);
-      if (expires - clock() > EXPIRY_NOTICE_MS) return [];
-      return [
-        [`expiry of ${key}`, { code: "trust_expiring", ...fault, ...endOf(what, expires, clock()) }] as const,
-      ];
-    });
   }
 }
 
-/** The expiry itself is a second cause, so that it is notified as well. */
-function endOf(what: Message, expires: number, now: number): Pick<Fault, "reason" | "causes"> {
-  const day = safe(dayOf(expires));
-  const soon = { key: "soon", reason: msg`${what} is only valid until ${day}` };
-  const over = { key: "over", reason: msg`${what} has expired on ${day}` };
-  return now < expires
-    ? { reason: soon.reason, causes: [soon] }
-    : { reason: over.reason, causes: [over, soon] };
-}
-
-/** A bundle often has a CA beside its successor, so the latest end counts. Infinity means no news. */
-function lastEndIn(pem: string): number {
-  const ends = (pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? []).flatMap(
-    (block) => {
-      try {
-        const { validFrom, validTo } = new X509Certificate(block);
-        const expires = Date.parse(validTo);
-        return isShortLived({ created: Date.parse(validFrom), expires }) ? Infinity : expires;
-      } catch {
-        return [];
-      }
-    },
-  );
-  return ends.length > 0 ? Math.max(...ends) : Infinity;
+/** An extension only helps if it ends the warning. */
+function remedyFor(token: StoredToken, now: number): Message {
+  if (now >= token.expires) return msg`Make a new one of that name with [virtx token create]`;
+  const latest = latestExpiryOf(token);
+  return latest - token.expires > EXPIRY_NOTICE_MS
+    ? msg`It can last until ${safe(dayOf(latest))}. Extend it with [virtx token update], or revoke it`
+    : msg`It cannot last much longer. Make its successor with [virtx token create], and then revoke this one`;
 }

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import type { PeerCertificate } from "node:tls";
 import { createTransport } from "nodemailer";
 import type { SummaryMail } from "../../../api/pipeline/feature_ports.ts";
+import { certificatesIn } from "../../../pki/bundle.ts";
 import { trustedAuthorities } from "../../../posix/outside_client.ts";
 import { isIP, nodeNet, nodeTls } from "../../../std/node_network.ts";
 import { oneLine } from "../../../std/one_line.ts";
@@ -60,12 +60,12 @@ function heloName(hostName: string, address: string): string {
   return isIP(address) === 6 ? `[IPv6:${address.replace(/%.*/, "")}]` : `[${address}]`;
 }
 
-/** A server that shows the very certificate which the user has given is the right one, whatever its names. */
+/** A server that shows a certificate which the user has given is the right one, whatever its names. */
 function identityCheck(
   given: string | undefined,
 ): (name: string, shown: PeerCertificate) => Error | undefined {
   return (name, shown) =>
-    given !== undefined && new X509Certificate(given).raw.equals(shown.raw)
+    certificatesIn(given ?? "").some(({ raw }) => raw.equals(shown.raw))
       ? undefined
       : nodeTls().checkServerIdentity(name, shown);
 }

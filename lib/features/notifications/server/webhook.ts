@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
-import { createHmac, X509Certificate } from "node:crypto";
+import { createHmac } from "node:crypto";
 import { type DeviceRequest, requestDevice } from "../../../http/device_request.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { certificatesIn } from "../../../pki/bundle.ts";
 import { callOutside } from "../../../posix/outside_call.ts";
 import { outsideClient } from "../../../posix/outside_client.ts";
 import { proxyFor } from "../../../posix/proxy.ts";
@@ -89,9 +90,14 @@ async function send(
     const mayBePinned = [NOT_TRUSTED, OTHER_NAMES, CA_AS_SERVER].includes(reasonOf(error));
     if (trusted === undefined || !mayBePinned || proxyFor(new URL(url)) !== undefined) throw error;
     // fetch refuses what `openssl req -x509` makes by default: a CA's certificate without alternative names.
-    const fingerprint = new X509Certificate(trusted).fingerprint256;
-    return await requestDevice(url, { fingerprint }, { body: undefined, ...request }).catch((failure) => {
-      throw failure instanceof VirtxError && failure.kind === "conflict" ? error : failure;
-    });
+    for (const { fingerprint256: fingerprint } of certificatesIn(trusted)) {
+      try {
+        return await requestDevice(url, { fingerprint }, { body: undefined, ...request });
+      } catch (failure) {
+        // Nothing is sent to a server that shows another certificate.
+        if (!(failure instanceof VirtxError && failure.kind === "conflict")) throw failure;
+      }
+    }
+    throw error;
   }
 }

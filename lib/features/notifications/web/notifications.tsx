@@ -49,6 +49,13 @@ const HEARTBEAT_FIELD = {
   hint: "For a service such as Healthchecks or Uptime Kuma, which alerts you when the calls end",
 } as const;
 
+const TRUST_FIELD = {
+  key: "ca",
+  label: "CA certificate",
+  rows: 2,
+  hint: "The receiver's private CA, or its self-signed certificate",
+} as const;
+
 export const ADD_NOTIFICATION: Offer = { label: "Add notification target", may: "admin", run: add };
 
 export function Notifications(): JSX.Element {
@@ -116,7 +123,7 @@ async function edit({ name }: NotifyTarget): Promise<void> {
     "GET /objects/notify/{name}",
     name,
   );
-  if (target.heartbeat) return editHeartbeat(name, target.heartbeat, etag);
+  if (target.heartbeat) return editHeartbeat({ ...target, name }, etag);
   const isMail = target.to.length > 0;
   showForm({
     title: `Edit target ${name}`,
@@ -130,6 +137,7 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       except: target.except.join(", "),
       remind: durationText(target.remind),
       summary: target.summary ?? false,
+      ca: target.ca ?? "",
     },
     fields: () => [
       isMail && { key: "to", label: "Recipients", isRequired: true, widget: ChipsField },
@@ -141,8 +149,9 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       { key: "except", label: "Except these codes", ...CODES_FIELD },
       REMIND_FIELD,
       isMail && SUMMARY_FIELD,
+      { ...TRUST_FIELD, isAdvanced: !target.ca },
     ],
-    plan({ to, password, format, severity, only, except, remind, summary }) {
+    plan({ to, password, format, severity, only, except, remind, summary, ca }) {
       // Only what has changed, since an older host may answer.
       const seconds = secondsIn("remind", remind);
       const schedule = {
@@ -156,8 +165,10 @@ async function edit({ name }: NotifyTarget): Promise<void> {
         only: itemsOf(only),
         except: itemsOf(except),
         password: password || undefined,
+        ca: changedTrust(target, ca),
       };
-      const others = { only: only || "none", except: except || "none", password: password !== "" };
+      const trust = body.ca && "CA_FILE";
+      const others = { only: only || "none", except: except || "none", password: password !== "", trust };
       return {
         call: call("PUT /notify/targets/{name}", { name, body }, etag),
         words: ["notify", "update", name, ...flags({ ...same, ...others, ...scheduleFlags(schedule) })],
@@ -168,22 +179,28 @@ async function edit({ name }: NotifyTarget): Promise<void> {
   });
 }
 
-function editHeartbeat(name: string, seconds: number, etag: string | undefined): void {
+function editHeartbeat(target: NotifyTarget, etag: string | undefined): void {
+  const { name } = target;
   showForm({
     title: `Edit target ${name}`,
     action: "Save",
-    initial: { heartbeat: durationText(seconds) },
-    fields: () => [HEARTBEAT_FIELD],
-    plan: ({ heartbeat }) => ({
-      call: call("PUT /notify/targets/{name}", {
-        name,
-        body: { heartbeat: secondsIn("heartbeat", heartbeat) },
-      }, etag),
-      words: ["notify", "update", name, ...flags({ heartbeat })],
-      effects: ["The service has to expect the calls at this interval."],
-      done: `Target ${name} was updated.`,
-    }),
+    initial: { heartbeat: durationText(target.heartbeat), ca: target.ca ?? "" },
+    fields: () => [HEARTBEAT_FIELD, { ...TRUST_FIELD, isAdvanced: !target.ca }],
+    plan({ heartbeat, ca }) {
+      const body = { heartbeat: secondsIn("heartbeat", heartbeat), ca: changedTrust(target, ca) };
+      return {
+        call: call("PUT /notify/targets/{name}", { name, body }, etag),
+        words: ["notify", "update", name, ...flags({ heartbeat, trust: body.ca && "CA_FILE" })],
+        effects: ["The service has to expect the calls at this interval."],
+        done: `Target ${name} was updated.`,
+      };
+    },
   });
+}
+
+/** Undefined if the field is as it was. */
+function changedTrust({ ca = "" }: Pick<NotifyTarget, "ca">, entered: string): string | undefined {
+  return entered.trim() === ca.trim() ? undefined : entered;
 }
 
 /** In the largest unit that is exact, or empty for none. */
@@ -235,13 +252,7 @@ function add(): void {
       const isMail = kind === "mail";
       const codes = { ...CODES_FIELD, isAdvanced: true };
       const type = { key: "kind", label: "Type", isHalf: true, options: Object.entries(TYPES) } as const;
-      const trust = {
-        key: "ca",
-        label: "CA certificate",
-        rows: 2,
-        isAdvanced: true,
-        hint: "The receiver's private CA, or its self-signed certificate",
-      } as const;
+      const trust = { ...TRUST_FIELD, isAdvanced: true };
       if (kind === "heartbeat") {
         return [NAME, type, { key: "url", label: "URL", isRequired: true }, HEARTBEAT_FIELD, trust];
       }

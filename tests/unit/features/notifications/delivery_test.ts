@@ -154,6 +154,15 @@ Deno.test("notifications reach real receivers", async (t) => {
     assert.match(await does("notify list -o wide"), /discord/);
     await does("notify delete own");
     assert.deepEqual(received, [["?a=b", "content"]]);
+
+    // Before a receiver changes its certificate, the target gets the successor beside the old one.
+    await Deno.writeTextFile(dir.at("both.pem"), await Deno.readTextFile(dir.at("ca.pem")) + mail.ca);
+    for (const line of [add, `notify add own ${at(mail)}`]) {
+      await does(line.replace(/ --trust \S+|$/, ` --trust ${dir.at("both.pem")}`));
+      await does("notify test own");
+      await does("notify delete own");
+    }
+    assert.equal(received.length, 2);
   });
 
   await t.step("a problem reaches a webhook, signed; redirects are not followed", async () => {

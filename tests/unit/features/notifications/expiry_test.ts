@@ -9,18 +9,24 @@ import { CLUSTER } from "../../pki/support/credentials.ts";
 
 const DAY_MS = 86_400_000;
 
+/** What a daemon reports that has just started on that day, and has accepted these tokens. */
+async function reviewed(dir: TempDir, tokens: readonly object[], ca: string, day: number, ...used: string[]) {
+  const health = new Health();
+  await new Expiry({
+    access: { list: { current: { tokens } }, takeUsedTokens: () => new Set(used.splice(0)) } as never,
+    file: dir.at("uses.json"),
+    clientCa: null,
+    targets: () => [{ name: "ops", ca }] as never,
+    health,
+    clock: () => day * DAY_MS,
+  }).review();
+  return health;
+}
+
 /** A host whose daemon restarts for each review. */
 function hostWith(dir: TempDir, tokens: readonly object[], ca = "") {
   return async (day: number, ...used: string[]): Promise<string[]> => {
-    const health = new Health();
-    await new Expiry({
-      access: { list: { current: { tokens } }, takeUsedTokens: () => new Set(used.splice(0)) } as never,
-      file: dir.at("uses.json"),
-      clientCa: null,
-      targets: () => [{ name: "ops", ca }] as never,
-      health,
-      clock: () => day * DAY_MS,
-    }).review();
+    const health = await reviewed(dir, tokens, ca, day, ...used);
     return health.entries.map(({ condition: { severity, subject, reason }, causes }) =>
       `${severity} ${subject} (${causes.size}): ${reason}`
     );
@@ -48,6 +54,16 @@ Deno.test("a token that is in use is reported 30 days ahead, and again when it h
     'info object:tokens/prometheus (2): token "prometheus" has expired on 1971-01-01',
   ]);
   assert.deepEqual(await review(396), []);
+});
+
+Deno.test("a token's remedy is an extension only if the token can have one", async () => {
+  await using dir = await TempDir.create();
+  const remedyFor = async (given: ReturnType<typeof token>, day: number) =>
+    (await reviewed(dir, [given], "", day, given.id)).conditions[0]?.remedy ?? "";
+  assert.match(await remedyFor(token("quarter", 90), 70), /^It can last until 1971-01-02\. Extend it/);
+  assert.match(await remedyFor(token("year", 365), 340), /successor with virtx token create/);
+  assert.match(await remedyFor(token("client", 90, { certificate: "ab" }), 70), /successor/);
+  assert.match(await remedyFor(token("over", 90), 91), /^Make a new one of that name/);
 });
 
 Deno.test("short-lived tokens and accounts are not reported", async () => {
