@@ -35,6 +35,8 @@ export class Scene {
   readonly batches: Batch[] = [];
   /** Hosts that cannot reach the receiver. */
   blocked: number[] = [];
+  /** What the mail server says of some recipients, although it takes the mail. */
+  refusal: string | undefined;
   /** The hosts that have sent a summary or a heartbeat, in order. */
   readonly summaries: number[] = [];
   readonly heartbeats: number[] = [];
@@ -93,7 +95,7 @@ export class Scene {
       send: ({ id }, batch) =>
         this.blocked.includes(n) && id === "t"
           ? Promise.reject(new VirtxError("conflict", "refused"))
-          : Promise.resolve(void this.batches.push(batch)),
+          : Promise.resolve(this.batches.push(batch)).then(() => this.refusal),
       sendSummary: () =>
         this.blocked.includes(n)
           ? Promise.reject(new VirtxError("conflict", "refused"))

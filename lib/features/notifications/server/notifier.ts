@@ -97,6 +97,14 @@ export class Notifier implements AsyncDisposable {
     return (this.#channels.get(target)?.outbox ?? this.#stored[target])?.delivered ?? [];
   }
 
+  /** Ends the failure of a target that may work again, and retries what it has missed without a pause. */
+  noteRepair(target: string): void {
+    const channel = this.#channels.get(target);
+    if (channel === undefined) return;
+    if (channel.outbox.queue.length === 0) this.#report(channel.outbox.target, undefined);
+    else if (channel.failures > 0) channel.notBefore = 0;
+  }
+
   /** Queues what has changed, and starts the deliveries that are due. */
   async step(): Promise<void> {
     const { self, senders, clock, timers } = this.#o;
@@ -108,6 +116,8 @@ export class Notifier implements AsyncDisposable {
     for (const [id, target] of targets) {
       const channel = this.#channels.get(id);
       if (channel) {
+        // The recipient that the server has refused may be gone.
+        if (String(channel.outbox.target.to) !== String(target.to)) this.noteRepair(id);
         channel.outbox.target = target;
         continue;
       }

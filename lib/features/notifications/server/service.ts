@@ -46,7 +46,17 @@ export function openNotifications(
       if (apiPorts.weeklySummary) return await apiPorts.weeklySummary(stop.signal);
       throw new VirtxError("unimplemented", "This host has no weekly summary");
     };
-    return new Targets({ objects, secrets, refusal, host, weeklySummary, signal: stop.signal, clock });
+    const onTested = async (id: string) => (await notifier)?.noteRepair(id);
+    return new Targets({
+      objects,
+      secrets,
+      refusal,
+      host,
+      weeklySummary,
+      onTested,
+      signal: stop.signal,
+      clock,
+    });
   });
   let notifier: Promise<Notifier> | undefined;
   const load = async () => {

@@ -37,6 +37,8 @@ interface TargetsOptions {
   readonly refusal: () => Promise<unknown>;
   readonly host: { readonly uuid: string; readonly name: string };
   readonly weeklySummary: () => Promise<SummaryMail>;
+  /** Called with the ID of a target when all its recipients have got a test. */
+  readonly onTested?: (target: string) => Promise<void>;
   readonly signal: AbortSignal;
   readonly clock: Clock;
 }
@@ -168,6 +170,7 @@ export class Targets {
       ? await this.sendSummary(target)
       : await this.send(target, { notices, dropped: 0 });
     if (warning) throw new VirtxError("conflict", `Not everyone was notified: ${warning}`);
+    await this.#o.onTested?.(target.id);
     return host.name;
   }
 

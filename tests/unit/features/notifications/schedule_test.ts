@@ -161,3 +161,20 @@ Deno.test("a heartbeat goes on while another target can report the failing one",
   assert.deepEqual(await scene.pass(240), ["problem pool_full", "problem notification_failing"]);
   assert.equal(scene.heartbeats.length, 4);
 });
+
+Deno.test("a refused recipient is a problem until the recipients change, or a test reaches them all", async () => {
+  const repairs = [
+    (scene: Scene) => scene.at(0).notifier.noteRepair("t"),
+    (scene: Scene) => Object.assign(scene.filter, { to: ["ops@example.org"] }),
+  ];
+  for (const repair of repairs) {
+    const scene = new Scene(1, { ...MAIL, to: ["ops@example.org", "typo@example.org"] });
+    scene.refusal = "the mail server refused typo@example.org";
+    scene.at(0).health.report("a", full("/a"));
+    await scene.pass(60);
+    assert.deepEqual(await scene.listed(0), ["pool_full 0", "notification_failing 0"]);
+    repair(scene);
+    await scene.pass(4);
+    assert.deepEqual(await scene.listed(0), ["pool_full 0"]);
+  }
+});
