@@ -2,7 +2,7 @@
 /** Chooses what the weekly summary says. Like the report, it calls unknown what it cannot know. */
 import { counted } from "../../../cli/output/human.ts";
 import { displayName } from "../../../model/access/principal.ts";
-import { isShortLived } from "../../../model/access/token_expiry.ts";
+import { EXPIRY_NOTICE_MS, isShortLived } from "../../../model/access/token_expiry.ts";
 import type { ClusterProblem, PoolForecast } from "../../../model/api.gen.ts";
 import type { ProblemCode } from "../../../model/problem_codes.ts";
 import {
@@ -72,7 +72,7 @@ export function buildSummary(facts: SummaryFacts): Summary {
     section("Backups", backupItems(facts, report)),
     section("Restore drills", drillItems(report)),
     section("Pools that will fill", poolItems(facts), `None within ${AHEAD_DAYS} days`),
-    section("What expires", expiryItems(facts), `Nothing within ${AHEAD_DAYS} days`),
+    section("What expires", expiryItems(facts), `Nothing within ${EXPIRY_NOTICE_MS / DAY_MS} days`),
     section("Notes", report.notes.map((title) => ({ tone: "plain", title }))),
   ].filter(({ items }) => items.length > 0);
   const problems = open.filter(([{ severity }]) => severity !== "info").length;
@@ -185,6 +185,8 @@ function expiryItems({ now, tokens, caExpires, problems }: SummaryFacts): Summar
   const reported = problems.filter(({ code, severity, muted }) =>
     EXPIRY_CODES.has(code) && severity === "info" && !muted
   );
+  // These have their details in the sections of the problems.
+  const others = problems.filter((problem) => EXPIRY_CODES.has(problem.code) && !reported.includes(problem));
   const covered = new Set(reported.map(({ subject }) => subject.name));
   const ends = [
     ...(valueOf(tokens) ?? []).filter((token) => !isShortLived(token) && !covered.has(`tokens/${token.name}`))
@@ -195,6 +197,10 @@ function expiryItems({ now, tokens, caExpires, problems }: SummaryFacts): Summar
     ...reported.map((
       { code, title = code, reason },
     ) => ({ tone: "warn", title, details: [reason] } as const)),
+    ...Array.from(
+      new Set(others.map(({ code, title = code }) => title)),
+      (title) => ({ tone: "plain", title, details: ["See the problems above"] } as const),
+    ),
     ...ends.map((
       { title, expires },
     ) => ({ tone: "plain", title, details: [`Expires ${whenText(expires, now)}`] } as const)),

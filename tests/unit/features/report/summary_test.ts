@@ -19,6 +19,16 @@ Deno.test("the summary says that all is well only if that is known", () => {
   }
 });
 
+Deno.test("the summary does not say that nothing expires while that is a problem", () => {
+  const [first = assert.fail()] = TROUBLED_WEEK.problems;
+  const problems = [
+    { ...first, code: "site_certificate", title: "Certificate expires", severity: "warning" } as const,
+  ];
+  const { sections } = buildSummary({ ...QUIET_WEEK, problems });
+  const { items = [] } = sections.find(({ title }) => title === "What expires") ?? {};
+  assert.deepEqual(items.map(({ title }) => title), ["Certificate expires"]);
+});
+
 Deno.test("users' text stays text in the summary", () => {
   const name = "<img src=x>\r\nOPEN PROBLEMS";
   const summary = buildSummary({ ...QUIET_WEEK, hosts: [name], vms: [{ uuid: "other", name }] });
