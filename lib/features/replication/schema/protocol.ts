@@ -2,6 +2,7 @@
 /** What two clusters ask each other. Unknown fields are ignored, since their versions may differ. */
 import { DISK_MAX_MIB } from "../../../model/limits.ts";
 import { Uuid } from "../../../wire/fields.ts";
+import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { BATCH_PIECES } from "../model/pieces.ts";
 import { BLOCK_BYTES } from "../../../model/storage/disk_ranges.ts";
@@ -126,7 +127,12 @@ export const Commit = Bases.omit({ pendingMiB: true }).extend({
   verification: z.object({ ageMs: Offset.optional() }).optional(),
   reported: SourceReportSchema.optional(),
 }).openapi("ReplicaCommit");
-export const Committed = z.object({ point: Uuid, obstacle: z.string(), losses: LossesSchema.optional() })
+export const Committed = z.object({
+  point: Uuid,
+  obstacle: z.string(),
+  obstacle_fields: MessageFieldsSchema,
+  losses: LossesSchema.optional(),
+})
   .openapi("ReplicaCommitted");
 
 /** Whether the remote must refuse if its firewall would be weaker. */

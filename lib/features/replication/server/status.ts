@@ -45,7 +45,7 @@ export function sourceStatus(record: Replication, state: Sending, now: number): 
     activity,
     ...state.isWaiting && { isWaiting: true },
     ...withFields("error", error),
-    obstacle,
+    ...withFields("obstacle", obstacle),
     sent,
     sentTotal,
     verified,
@@ -136,10 +136,12 @@ export function faultsOf(
       report("replica_unverified", `the verification of the replica of "${name}" is overdue`);
     }
     if (obstacle !== "") {
-      report(
-        "replica_unfit",
-        msg`the replica of "${name}" could not take over: ${messageAt(status, "obstacle")}`,
-      );
+      const reason = msg`the replica of "${name}" could not take over: ${messageAt(status, "obstacle")}`;
+      // Only the source has the settings of a replication.
+      const atRemote = receives(role) && {
+        remedy: msg`Fix the cause here, or map networks at its source with [remote virtx vm replicate --net]`,
+      };
+      faults.set(`${vm} replica_unfit`, { code: "replica_unfit", subject, reason, ...atRemote });
     }
   }
   if (unaware.length > 0 && statuses.some(({ record }) => !receives(record.role))) {

@@ -315,9 +315,7 @@ export function remove({ uuid, name, role }: Replica): void {
       words: ["replica", "delete", name, ...flags({ force, yes: true })],
       effects: [
         "The replica is deleted permanently.",
-        isHere
-          ? "A source that still replicates the VM sends it again."
-          : `${name} stays, and is no longer replicated.`,
+        !isHere && `${name} stays, and is no longer replicated.`,
         force && "If its replica was promoted, the VM can then run twice.",
       ],
       done: `The replica of ${name} was deleted.`,

@@ -34,4 +34,6 @@ Deno.test("the problems of a replica keep the remedies of its failure and of its
     ["replica_late", "storage list"],
     ["replica_unfit", "network list"],
   ]);
+  const [, unfit] = faults.values();
+  assert.deepEqual(suggestionsIn(unfit?.remedy ?? "").map(({ isRemote }) => isRemote), [true]);
 });

@@ -4,6 +4,8 @@ import { isAway, VirtxError } from "../../../../model/error.ts";
 import { mapped } from "../../model/settings.ts";
 import type { Difference, Verification } from "../../model/verification.ts";
 import type { Replication } from "../../schema/objects.ts";
+import { messageAt, type MessageLike, msg } from "../../../../model/message.ts";
+import { fromRemote } from "../remotes/link.ts";
 import { Begun, Committed, Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { poolOf, replaceRecord, type Site } from "../common/site.ts";
@@ -46,7 +48,7 @@ export interface CycleResult {
   /** See {@link stampOf}. Only if the VM was off. */
   readonly stamp: string | undefined;
   /** What would keep the remote from promoting the point. */
-  readonly obstacle: string;
+  readonly obstacle: MessageLike;
 }
 
 /** Fault points: `replication.` and `compared`, `differs`, `sent`, `committed`. */
@@ -156,7 +158,7 @@ export async function runCycle(
     const verification = {
       ageMs: outcome.verified > 0 ? Math.max(0, clock() - outcome.verified) : undefined,
     };
-    const { point, obstacle: told, losses } = await transfer.call("commit", {
+    const committed = await transfer.call("commit", {
       bases,
       ageMs,
       state,
@@ -164,7 +166,9 @@ export async function runCycle(
       verification,
       reported,
     }, Committed);
-    const obstacle = told && `remote "${link.target.name}": ${told}`;
+    const { point, losses } = committed;
+    const obstacle = committed.obstacle &&
+      msg`remote "${link.target.name}": ${fromRemote(messageAt(committed, "obstacle"))}`;
     await fault?.("replication.committed");
     await verifying.save(outcome);
     await recordLosses(site, record, losses ?? uncheckedLosses(reported));

@@ -25,7 +25,7 @@ import { arrivingDisks, choosePaths } from "./arriving_disks.ts";
 import { arrivingNets, firewallLosses } from "./arriving_nets.ts";
 import type { ReplicaStore } from "./store.ts";
 import { NAME_ADVICE } from "../../../../vm/ownership/name_claims.ts";
-import { joined, messageAt, type MessageLike } from "../../../../model/message.ts";
+import { joined, type Message, messageAt, type MessageLike, msg } from "../../../../model/message.ts";
 import { hasCode } from "../../../../model/message_codes.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
@@ -89,11 +89,7 @@ export async function planPromotion(
     throw new VirtxError(
       "conflict",
       joined(
-        verdict.obstacles.map((obstacle) =>
-          hasCode(messageAt(obstacle, "message"), "name_taken")
-            ? obstacle.message.replace(NAME_ADVICE, "rename one of them, or promote it with --name")
-            : messageAt(obstacle, "message")
-        ),
+        verdict.obstacles.map((obstacle) => withAdviceForPromotion(messageAt(obstacle, "message"))),
         "; ",
       ),
     );
@@ -203,4 +199,11 @@ export async function reversed(
 
 function withDisks(def: Vmdef, [osdisk = def.osdisk, ...disks]: readonly Disk[]): Vmdef {
   return { ...def, osdisk, disks };
+}
+
+/** A promotion has its own way out of a name that is taken. */
+function withAdviceForPromotion(obstacle: Message): Message {
+  if (!hasCode(obstacle, "name_taken")) return obstacle;
+  const refusal = obstacle.truncated(obstacle.text.length - NAME_ADVICE.length);
+  return msg`${refusal}rename one of them, or promote it with --name`;
 }

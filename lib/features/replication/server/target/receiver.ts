@@ -13,7 +13,7 @@ import type { StatePart } from "../../../../storage/state_files.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { hasOwnLayer, type Point, withPoint } from "../../model/points.ts";
 import { DISCARD_REPORT_MS, keptUntil, type Trash } from "../../model/trash.ts";
-import { joined, type MessageLike, msg } from "../../../../model/message.ts";
+import { joined, type MessageLike, msg, withFields } from "../../../../model/message.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import type { Begin, Begun, Commit, Committed } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
@@ -220,12 +220,12 @@ export class Receiver {
       await fault?.("replica.published");
       await this.#replicas.summarise(record, manifest);
       inBackground(this.#compact(record));
-      const obstacle = String(await this.#judge(record, point));
+      const obstacle = await this.#judge(record, point);
       // Of a replica that is unfit, the definition as it was sent is all that is known.
       const planned = this.#verdicts.get(record.vm)?.planned ??
         { ...subjectOf(record.vm, await store.definition(point)), losses: [] };
       open.record = await recordReport(this.#site, record, reported, planned);
-      return { point: point.id, obstacle, losses: open.record.losses ?? [] };
+      return { point: point.id, ...withFields("obstacle", obstacle), losses: open.record.losses ?? [] };
     });
   }
 
