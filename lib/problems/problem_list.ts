@@ -233,9 +233,7 @@ function faultsOf(host: HostView, { answer, failure }: Omit<Copy, "askedAt"> = {
 }
 
 function merged(all: Sighting[], named: (subject: string) => ClusterProblem["subject"]): ClusterProblem[] {
-  all.sort((a, b) =>
-    bySeverity(a, b) || a.since - b.since || (a.host.uuid + a.id < b.host.uuid + b.id ? -1 : 1)
-  );
+  all.sort((a, b) => bySeverity(a, b) || a.since - b.since || byOrigin(a, b));
   return Array.from(Map.groupBy(all, ({ id }) => id).values(), (group) => {
     const worst = group[0] as Sighting;
     const { id, code, severity, subject, host } = worst;
@@ -262,6 +260,11 @@ function merged(all: Sighting[], named: (subject: string) => ClusterProblem["sub
       ...causes.length > 0 && { causes },
     };
   });
+}
+
+/** Any order that all hosts agree on. */
+function byOrigin(a: Sighting, b: Sighting): number {
+  return (a.host === b.host ? a.id < b.id : a.host.uuid < b.host.uuid) ? -1 : 1;
 }
 
 /** @param sightings of one problem, the worst first */
