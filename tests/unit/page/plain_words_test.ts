@@ -8,6 +8,16 @@ import { withFieldLabels } from "../../../lib/page/remedies/flag_labels.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 import { foreignWordsIn } from "../../support/foreign_words.ts";
 
+Deno.test("withLocalTimes names a backup by its time, but leaves paths and snapshots alone", () => {
+  const local = dateText(Date.UTC(2027, 0, 4, 22, 21, 52));
+  assert.equal(withLocalTimes("backup 20270104-222152 is damaged"), `backup “${local}” is damaged`);
+  for (
+    const text of ["/vms/20270104-222152/a", "a-20270104-222152", 'VM "20270104-222152"', "99999999-999999"]
+  ) {
+    assert.equal(withLocalTimes(text), text);
+  }
+});
+
 Deno.test("withLocalTimes rewrites each form of a time that the server writes, but no name", () => {
   const local = dateText(Date.UTC(2027, 0, 5, 13, 6));
   for (const time of ["2027-01-05T13:06:03.635Z", "2027-01-05T13:06:03Z", "2027-01-05 13:06 UTC"]) {

@@ -105,7 +105,9 @@ function HeldVms({ name, source }: Vault): JSX.Element {
           twoLines(
             held.taken ? dateText(held.taken) : "None",
             <>
-              {acceptable(held) && <span class="problem">{capitalised(acceptable(held))}.</span>}
+              {acceptable(held) && (
+                <span class="problem">{advised(`${capitalised(acceptable(held))}.`)}</span>
+              )}
               {advised(capitalised(notesOf(held.overdue ? { ...held, note: "" } : held)))}
             </>,
           )],
