@@ -26,7 +26,22 @@ export type MessageCode =
   /** The VM that it names by UUID is missing, or hidden from the user. */
   | "no_such_vm"
   /** The object that it names has a place that only one can have. */
-  | "place_taken";
+  | "place_taken"
+  | FlagMeaning;
+
+/** What a flag with several meanings does in a message, so that a form can name its field. */
+export type FlagMeaning =
+  | "force_deletes"
+  | "force_deletes_remote"
+  | "force_ends_guests"
+  | "force_ends_replication"
+  | "force_may_run_twice"
+  | "force_powers_off"
+  | "force_takes_console"
+  | "in_place_refused"
+  | "live_import_refused"
+  | "s3_login"
+  | "sftp_login";
 
 /** `msg` records each flag that a template suggests. */
 export type SuggestedFlag = `--${string}`;

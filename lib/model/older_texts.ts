@@ -8,12 +8,23 @@ import { quotedIn } from "./quoted_text.ts";
 /** By the codes of message_codes.ts. */
 const WORDINGS: Readonly<Record<string, RegExp>> = {
   cannot_start: /^it (cannot|can never) start here/g,
+  force_deletes: /--force to (delete|remove)/g,
+  force_deletes_remote: /replica delete, or use --force/g,
+  force_ends_guests: / \(--force\)/g,
+  force_ends_replication: /--force ends the replication/g,
+  force_may_run_twice: /--force, it could run twice/g,
+  force_powers_off: /resume it first, or use --force/g,
+  force_takes_console: /--force to take over/g,
+  in_place_refused: /as a new VM \(--name\)/g,
+  live_import_refused: /import (it )?without --live|limit needs --live/g,
   memory_shortage: /not enough memory: |its memory is overcommitted by |it has not reported its memory yet/g,
   memory_not_resumed: /booted without its memory/g,
   migration_given_up: /(?<=^|: )given up: /g,
   name_taken: /\ba VM named /g,
   no_such_vm: /^Cannot [^":]+: there is no such VM|^(Cannot .*: t|T)here is no VM [0-9a-f-]{36}$/g,
   place_taken: / is already for |a pool of another storage has that name|is replicated to another remote/g,
+  s3_login: /\bS3 needs /g,
+  sftp_login: /\bSFTP needs /g,
 };
 
 /** Whether a text has an older host's words for a code. Names in quotes do not count. */

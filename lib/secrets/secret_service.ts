@@ -9,6 +9,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
+import { coded } from "../model/message_codes.ts";
 import { msg } from "../model/message.ts";
 import { secretFor, type SecretInfo } from "../model/access/secret.ts";
 import type { RecordedDefinition, Registry } from "../registry/registry.ts";
@@ -118,9 +119,8 @@ export class SecretService {
   async delete(name: string, force: boolean, mode: Mode = {}): Promise<void> {
     const users = force ? [] : (await this.#users(name)).get(name) ?? [];
     if (users.length > 0) {
-      const why = msg`${
-        listed(users.map(quoteIfNeeded))
-      } could not start or migrate without it; use --force to delete it anyway`;
+      const advice = coded("force_deletes", msg`use --force to delete it anyway`);
+      const why = msg`${listed(users.map(quoteIfNeeded))} could not start or migrate without it; ${advice}`;
       throw new VirtxError("conflict", msg`Cannot delete secret "${name}": ${why}`);
     }
     await this.#o.secrets.writer.delete(name, mode);

@@ -4,6 +4,7 @@ import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorDetail, ignoring, isInvalid, VirtxError } from "../model/error.ts";
+import { coded } from "../model/message_codes.ts";
 import { mention, type MessageLike, msg, safe } from "../model/message.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
@@ -301,7 +302,8 @@ export class Trash {
   async #emptiable(id: string, directory: string, force: boolean) {
     const info = await this.#entries.info(directory).catch((error) => {
       if (force) return undefined;
-      throw new VirtxError("conflict", msg`${errorDetail(error)}; use --force to remove everything in it`);
+      const advice = coded("force_deletes", msg`use --force to remove everything in it`);
+      throw new VirtxError("conflict", msg`${errorDetail(error)}; ${advice}`);
     });
     const located = info && await this.#entries.there(id, directory, info);
     if (info && located && !force) await this.#entries.requirePools(id, info, located);

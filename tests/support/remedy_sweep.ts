@@ -2,7 +2,8 @@
 /** No text that the web UI can show sends its user to a shell, unless a reason stands here. */
 import assert from "node:assert/strict";
 import { withProseCommands } from "../../lib/model/remedies/prose_commands.ts";
-import { globSync } from "node:fs";
+import { existsSync, globSync } from "node:fs";
+import { Message } from "../../lib/model/message.ts";
 import { suggestionsIn } from "../../lib/model/remedies/suggestions.ts";
 import { REMEDY_ACTIONS } from "../../lib/model/remedies/actions.ts";
 import { FLAG_LABELS, HOST_COMMAND, withFieldLabels } from "../../lib/page/remedies/flag_labels.ts";
@@ -45,7 +46,15 @@ export function shellAdviceIn({ path, text }: SourceText): readonly string[] {
     pieces.push(text.slice(end, index));
     end = index + command.length;
   }
-  const shown = [...pieces, text.slice(end)].map((piece) => isMessage ? withFieldLabels(piece) : piece).join(
+  // A literal does not show the code that its file gives it.
+  const source = text.includes("--") && existsSync(`${ROOT}/${path}`)
+    ? Deno.readTextFileSync(`${ROOT}/${path}`)
+    : "";
+  const codes = Array.from(source.matchAll(/\bcoded\(\s*"(\w+)"/g), ([, code = ""]) => code);
+  const message = new Message(text, { subjects: [], commands: [], complete: false, codes });
+  const shown = [...pieces, text.slice(end)].map((piece) =>
+    isMessage ? withFieldLabels(piece, message) : piece
+  ).join(
     "_",
   );
   const rest = [new RegExp(HOST_COMMAND, "g"), ...Object.values(EXCEPTIONS)]

@@ -41,7 +41,7 @@ const ROOT_COMMAND =
   /\b(virtx cluster (?:backup FILE|secure(?: --[a-z-]+)*)|virtxd (?:doctor|init(?: --[a-z-]+| FILE)*))/;
 
 /** Actions that mend nothing. */
-const ONLY_SHOWS = / (get|list|status)$/;
+const ONLY_SHOWS = /\b(get|list|status)$/;
 
 export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
   const controls = { ...CORE_CONTROLS, ...siteMap.remedies };
@@ -49,8 +49,7 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
     given: MessageLike,
     { about, vm }: Pick<AdviceProps, "about"> & { readonly vm: string | undefined },
   ): readonly Step[] => {
-    const text = spelled(given);
-    const message = typeof given === "string" ? recalled(text) : new Message(text, given);
+    const message = withItsFields(given);
     const subject = about ?? subjectOf(message, vm);
     const names = (): readonly string[] => [...subject ? [subject.name] : [], ...namesLikeCommands()];
     return suggestionsIn(hasOlderHost() ? withProseCommands(message, names()) : message, subject).flatMap(
@@ -66,6 +65,7 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
       () => [given, more].flatMap((message) => stepsIn(message, { about, vm })),
       [text, String(more), about?.uuid, about?.name, vm],
     );
+    const message = useMemo(() => withItsFields(given), [text]);
     const usable = steps.filter((step) => !step.suggestion.isRemote && !obstacleOf(step, siteMap));
     if (part === "button") {
       const best = usable.find(({ suggestion }) => !ONLY_SHOWS.test(suggestion.action)) ?? usable[0];
@@ -76,7 +76,7 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
     const adviceAt = part === "sentence" && first && usable.includes(first) && cluster.isLive
       ? text.lastIndexOf("; ", first.suggestion.index)
       : -1;
-    if (adviceAt > 0) return <>{readable(text.slice(0, adviceAt))}</>;
+    if (adviceAt > 0) return <>{readable(text.slice(0, adviceAt), message)}</>;
     const parts: ComponentChildren[] = [];
     let end = 0;
     for (const step of steps) {
@@ -86,20 +86,24 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
       // A line could break between a parenthesis and its button.
       const isEnclosed = before.endsWith(" (") && text[end] === ")";
       parts.push(
-        readable(isEnclosed ? `${before.slice(0, -2)}: ` : before),
+        readable(isEnclosed ? `${before.slice(0, -2)}: ` : before, message),
         <Control {...step} siteMap={siteMap} part={part} />,
         valuesOf(step, about),
       );
       if (isEnclosed) end++;
     }
-    return <>{parts}{readable(text.slice(end))}</>;
+    return <>{parts}{readable(text.slice(end), message)}</>;
   };
 }
 
 /** A part of a message without commands, in the web UI's words. What root has to type stands out as code. */
-function readable(text: string): ComponentChildren {
-  return withLocalTimes(withFieldLabels(text)).split(ROOT_COMMAND)
+function readable(part: string, message: Message): ComponentChildren {
+  return withLocalTimes(withFieldLabels(part, message)).split(ROOT_COMMAND)
     .map((piece, at) => at % 2 === 0 ? piece : <code key={at}>{piece}</code>);
+}
+
+function withItsFields(given: MessageLike): Message {
+  return typeof given === "string" ? recalled(spelled(given)) : new Message(spelled(given), given);
 }
 
 /** The page capitalises the first word of a message, which may be that of a command. */

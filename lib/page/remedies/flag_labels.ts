@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** A message names a flag of the request that it answers. The web UI names the field of that form instead. */
+import type { MessageLike } from "../../model/message.ts";
+import { type FlagMeaning, hasCode } from "../../model/message_codes.ts";
 import { quotedIn } from "../../model/quoted_text.ts";
 
-/** The beginning of the field's label, and for a flag with several meanings, how to tell the message. */
-type FlagLabel = readonly [flag: string, label: string, message?: RegExp];
+/** The beginning of the field's label, and for a flag with several meanings, the code of the message. */
+type FlagLabel = readonly [flag: string, label: string, meaning?: FlagMeaning];
 
 /** The first match counts. */
 export const FLAG_LABELS: readonly FlagLabel[] = [
@@ -25,30 +27,30 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--fence", "Power its hosts off"],
   ["--files-only", "Restore files"],
   ["--filesystem", "File system"],
-  ["--force", "Also if the remote does not answer", /ends the replication/],
-  ["--force", "Also if the remote has it", /could run twice/],
-  ["--force", "Although VMs are replicated", /^, or use --force$/],
-  ["--force", "Force deletion", /--force to (delete|remove)/],
-  ["--force", "Force off", /resume it first/],
-  ["--force", "Power off guests that do not shut down", / \(--force\)/],
-  ["--force", "Take it over", /to take over/],
+  ["--force", "Also if the remote does not answer", "force_ends_replication"],
+  ["--force", "Also if the remote has it", "force_may_run_twice"],
+  ["--force", "Although VMs are replicated", "force_deletes_remote"],
+  ["--force", "Force deletion", "force_deletes"],
+  ["--force", "Force off", "force_powers_off"],
+  ["--force", "Power off guests that do not shut down", "force_ends_guests"],
+  ["--force", "Take it over", "force_takes_console"],
   ["--format", "Format"],
   ["--full-every", "Full backup every N runs"],
   ["--host", "Host"],
   ["--ignore-locks", "The original is off"],
   ["--keep-nic-names", "Keep the names of its NICs"],
-  ["--key-file", "Private SSH key", /SFTP/],
-  ["--key-file", "Secret key", /S3/],
+  ["--key-file", "Private SSH key", "sftp_login"],
+  ["--key-file", "Secret key", "s3_login"],
   ["--key-file", "Password"],
   ["--lease", "Run under a lease"],
-  ["--live", "Start at once", /import|limit needs --live/],
+  ["--live", "Start at once", "live_import_refused"],
   ["--live", "Live restore"],
   ["--machine", "Machine type"],
   ["--max-cpus", "Maximum vCPUs"],
   ["--max-hosts", "Hosts at a time"],
   ["--max-memory", "Maximum memory"],
   ["--memory", "Memory"],
-  ["--name", "Restore as new", /as a new VM/],
+  ["--name", "Restore as new", "in_place_refused"],
   ["--name", "Name"],
   ["--net", "Network"],
   ["--no-memory", "Resume from the saved memory"],
@@ -64,7 +66,7 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--tpm-state", "Include the TPM state"],
   ["--trust", "Trust this export"],
   ["--trust-file", "Host key"],
-  ["--user", "Access key ID", /S3/],
+  ["--user", "Access key ID", "s3_login"],
   ["--user", "User"],
   ["--vlan", "VLAN"],
   ["--vm", "VM in the appliance"],
@@ -93,19 +95,19 @@ const FLAG = /(?<![^\s(])(?:pass )?(?:--class home|--[a-z][a-z-]*)(?: [A-Z]{2,}\
 const COMMAND_OR_FLAG = new RegExp(`${HOST_COMMAND.source}|\\bvirtx [^;()]*|${FLAG.source}`, "g");
 
 export function labelOfFlag(flag: string): string | undefined {
-  return FLAG_LABELS.find(([name, , pattern]) => name === flag && pattern === undefined)?.[1];
+  return FLAG_LABELS.find(([name, , meaning]) => name === flag && meaning === undefined)?.[1];
 }
 
-/** A text with the labels of fields in place of flags. */
-export function withFieldLabels(message: string): string {
-  const text = REWORDINGS.reduce(reworded, message);
+/** A part of a message with the labels of fields in place of flags. */
+export function withFieldLabels(part: string, message: MessageLike = part): string {
+  const text = REWORDINGS.reduce(reworded, part);
   const isQuoted = quotedIn(text);
   return text.replace(COMMAND_OR_FLAG, (found, _program, _verb, index) => {
     if (isQuoted(index, found.length)) return found;
     // The field stands for the placeholder too.
     const flag = found.replace(/^pass | [A-Z]+$/g, "");
-    const [, label] = FLAG_LABELS.find(([name, , pattern]) =>
-      name === flag && (pattern?.test(text) ?? true)
+    const [, label] = FLAG_LABELS.find(([name, , meaning]) =>
+      name === flag && (meaning === undefined || hasCode(message, meaning))
     ) ?? [];
     return label === undefined ? found : `${found.startsWith("pass") ? "use " : ""}“${label}”`;
   });

@@ -10,7 +10,7 @@ import { Semaphore } from "../../std/semaphore.ts";
 import { type EntryChange, Final, type Job } from "./job.ts";
 import { noTarget, objectionToShutdown, permissionsOf, targetsFor } from "./policy.ts";
 import type { DrainedHost, OwnVm } from "./ports.ts";
-import { hasCode } from "../../model/message_codes.ts";
+import { coded, hasCode } from "../../model/message_codes.ts";
 
 /** How often a step is tried that may succeed later. */
 const ATTEMPTS = 4;
@@ -125,7 +125,9 @@ export class Evacuation {
     if (isDown()) return { state: "relocating" };
     return {
       state: "stayed",
-      reason: msg`${reason}; it has not shut down${failure ? msg`: ${failure}` : msg` (--force)`}`,
+      reason: failure
+        ? msg`${reason}; it has not shut down: ${failure}`
+        : coded("force_ends_guests", msg`${reason}; it has not shut down (--force)`),
     };
   }
 

@@ -5,6 +5,7 @@ import type { Console } from "../../libvirt/console.ts";
 import { ErrorCode } from "../../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
+import { coded } from "../../model/message_codes.ts";
 import { msg } from "../../model/message.ts";
 import { unknownVm } from "../../model/error_texts.ts";
 import { type ConsoleEnding, type FateParts, guestFate } from "./console_fate.ts";
@@ -93,7 +94,10 @@ export class VmConsoles implements ConsoleUseCases {
     }
     if (libvirt?.code === ErrorCode.operationFailed) {
       const why = msg`another user is connected (${libvirt.message}); use --force to take over`;
-      throw new VirtxError("conflict", msg`${what}: ${why}`, { cause: error, libvirt });
+      throw new VirtxError("conflict", coded("force_takes_console", msg`${what}: ${why}`), {
+        cause: error,
+        libvirt,
+      });
     }
     if (libvirt?.code === ErrorCode.internalError && !hasConsole(await this.#o.hypervisor.liveXml(uuid))) {
       const why = msg`it has none; add a serial device of type pty to it (virsh edit), and restart it`;

@@ -10,6 +10,7 @@ import { type DesiredState, OFF, stepTowards } from "../../model/cluster/desired
 import type { Mode } from "../../model/dry_run.ts";
 import { enumName, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
+import { coded } from "../../model/message_codes.ts";
 import { unknownVm } from "../../model/error_texts.ts";
 import { type Message, type MessageLike, msg, safe } from "../../model/message.ts";
 
@@ -159,7 +160,7 @@ const GOALS: ReadonlyMap<string, Runstate> = new Map([
 ]);
 
 /** The step that brings the VM from its state to an allowed one, or an empty text. */
-function firstStep(verb: string, runstate: Runstate, allowed: readonly Runstate[]): string {
+function firstStep(verb: string, runstate: Runstate, allowed: readonly Runstate[]): MessageLike {
   if (runstate === Runstate.migrating) return "; wait for its migration to end, or abort it";
   if (verb === "start" && runstate === Runstate.paused) return "; resume it instead";
   const desired = desiredBy(allowed);
@@ -167,7 +168,9 @@ function firstStep(verb: string, runstate: Runstate, allowed: readonly Runstate[
   if (step === "stop") return "; stop it first";
   if (step === "start" && verb !== "stop") return "; start it first";
   if (step === "resume" && verb !== "stop" && verb !== "pause") return "; resume it first";
-  return step === "resume" && verb !== "pause" ? "; resume it first, or use --force" : "";
+  return step === "resume" && verb !== "pause"
+    ? coded("force_powers_off", msg`; resume it first, or use --force`)
+    : "";
 }
 
 /** The state that an operation needs. Undefined if it needs neither a running nor a stopped VM. */

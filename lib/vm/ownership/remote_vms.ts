@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../../model/dry_run.ts";
 import { errorMessage, type FieldIssue, fieldIssue, isAway, VirtxError } from "../../model/error.ts";
+import { coded } from "../../model/message_codes.ts";
 import { atRemoteText, identityFields, keysOf, RELEASE_HINT } from "../../model/definition/remote_vm.ts";
 import type { DefinitionPermissions, Vmdef } from "../../model/vm.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
@@ -143,7 +144,10 @@ export class RemoteVms {
     if (seen === undefined) throw new VirtxError("not_found", msg`VM ${vm} is not at a remote`);
     const cannot = msg`Cannot release VM "${seen.name}"`;
     const doubt = force ? undefined : await this.#doubt(seen);
-    if (doubt) throw new VirtxError("conflict", msg`${cannot}: ${doubt}; with --force, it could run twice`);
+    if (doubt) {
+      const refusal = msg`${cannot}: ${doubt}; with --force, it could run twice`;
+      throw new VirtxError("conflict", coded("force_may_run_twice", refusal));
+    }
     await this.change(vm, (now) => {
       if (now?.since === seen.since) return { ...now, isReleased: true };
       throw new VirtxError("conflict", msg`${cannot}: it has moved meanwhile`);

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { withProseCommands } from "../../../lib/model/remedies/prose_commands.ts";
-import { type MessageLike, msg } from "../../../lib/model/message.ts";
+import { type Message, type MessageLike, msg } from "../../../lib/model/message.ts";
 import fc from "fast-check";
 import {
   operandFor,
@@ -12,6 +12,7 @@ import {
   withCommands,
 } from "../../../lib/model/remedies/suggestions.ts";
 import { REMEDY_ACTIONS } from "../../../lib/model/remedies/actions.ts";
+import { coded } from "../../../lib/model/message_codes.ts";
 import { withFieldLabels } from "../../../lib/page/remedies/flag_labels.ts";
 import { shellAdviceIn } from "../../support/remedy_sweep.ts";
 import { quoteIfNeeded } from "../../../lib/std/quote.ts";
@@ -96,6 +97,21 @@ Deno.test("flags become the labels of fields, except in commands for root", () =
   );
 });
 
+Deno.test("a flag with several meanings gets its label from the message's code, and not from its words", () => {
+  const labelled = (message: Message) => withFieldLabels(message.text, message);
+  assert.equal(labelled(coded("force_takes_console", msg`try --force`)), "try “Take it over”");
+  assert.equal(labelled(coded("force_deletes", msg`try --force`)), "try “Force deletion”");
+  assert.equal(
+    labelled(msg`VM "${"import-test"}" is busy; restore it without --live`),
+    'VM "import-test" is busy; restore it without “Live restore”',
+  );
+  assert.equal(
+    withFieldLabels("use --force to take over"),
+    "use “Take it over” to take over",
+    "an older host",
+  );
+});
+
 Deno.test("advice is reworded where the web UI has another way", () => {
   const shown = {
     "choose another name, or use --allow-duplicate-name": "choose another name",
@@ -104,7 +120,7 @@ Deno.test("advice is reworded where the web UI has another way", () => {
     "--new-ids (newids) gives it another": "a new name gives it another",
     'VM "a --new-ids" is off': 'VM "a --new-ids" is off',
   };
-  assert.deepEqual(Object.keys(shown).map(withFieldLabels), Object.values(shown));
+  assert.deepEqual(Object.keys(shown).map((text) => withFieldLabels(text)), Object.values(shown));
 });
 
 Deno.test("advice for a shell is detected", () => {

@@ -15,6 +15,7 @@ import { withRemovedSettings } from "../../../../model/definition/settings.ts";
 import { withNics } from "../../../../model/definition/without_nics.ts";
 import { Firmware } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
+import { coded } from "../../../../model/message_codes.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { type Backup, isSkipped } from "../../../../model/storage/backup.ts";
 import { inNetworkPool, supports } from "../../../../model/storage/disk_ref.ts";
@@ -154,7 +155,7 @@ function targetsOf(
   pairings: readonly DiskPairing[],
 ): ReadonlyMap<BackupDisk, Disk | undefined> {
   const refusal = (why: string): VirtxError =>
-    new VirtxError("conflict", `Cannot restore VM "${def.name}" in place: ${why}`);
+    new VirtxError("conflict", coded("in_place_refused", `Cannot restore VM "${def.name}" in place: ${why}`));
   const excluded = excludedPaths(backup, choice);
   const stated = statedPairs(def, backup, choice.pairs ?? [], excluded);
   const targets = new Map<BackupDisk, Disk | undefined>();

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { unescape } from "node:querystring";
 import { VirtxError } from "../../../../model/error.ts";
-import { safe } from "../../../../model/message.ts";
+import { coded } from "../../../../model/message_codes.ts";
+import { type MessageLike, safe } from "../../../../model/message.ts";
 import type { TargetLogin } from "../../schema/targets.ts";
 
 /** How restic reaches a repository. Secrets are never arguments, which other users can read. */
@@ -54,7 +55,9 @@ export function resticAccess(
     const [, account, host = "", port] = SFTP.exec(url) ?? SFTP_URL.exec(url) ??
       refuse("write sftp:user@host:/path, or sftp://user@host:port//path");
     if (!key?.includes("PRIVATE KEY") || !trust) {
-      refuse("SFTP needs a private SSH key (--key-file) and the server's known_hosts line (--trust-file)");
+      const needs =
+        "SFTP needs a private SSH key (--key-file) and the server's known_hosts line (--trust-file)";
+      refuse(coded("sftp_login", needs));
     }
     const options = [...SSH_OPTIONS, `UserKnownHostsFile=${trustFile}`].map((option) => `-o${option}`).join(
       " ",
@@ -79,7 +82,7 @@ export function resticAccess(
   if (server.pathname === "/") refuse("the URL names no bucket");
   // Without both, restic would ask the cloud's metadata service for the host's own credentials.
   if (!user?.trim() || !key?.trim()) {
-    refuse("S3 needs an access key ID (--user) and a secret key (--key-file)");
+    refuse(coded("s3_login", "S3 needs an access key ID (--user) and a secret key (--key-file)"));
   }
   const s3 = {
     AWS_ACCESS_KEY_ID: user.trim(),
@@ -103,6 +106,6 @@ function lines(text: string): string {
   return `${text.trim().replace(/\r\n?/g, "\n")}\n`;
 }
 
-function refuse(why: string): never {
+function refuse(why: MessageLike): never {
   throw new VirtxError("invalid", safe(why));
 }

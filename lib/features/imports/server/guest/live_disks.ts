@@ -4,7 +4,8 @@ import type { Core } from "../../../../daemon/feature.ts";
 import { guestUser } from "../../../../domain_xml/checks/image_owners.ts";
 import { type DiskStream, STREAMS_CAPABILITY } from "../../../../model/disk_stream.ts";
 import { DiskProvisioning } from "../../../../model/enums.ts";
-import type { ErrorCode, FieldIssue } from "../../../../model/error.ts";
+import { type ErrorCode, type FieldIssue, fieldIssue } from "../../../../model/error.ts";
+import { coded } from "../../../../model/message_codes.ts";
 import type { Disk } from "../../../../model/vm.ts";
 import { ceilSize } from "../../../../model/sizes.ts";
 import type { ImportSource } from "../../../../storage/images/import_source.ts";
@@ -84,5 +85,6 @@ export async function planStreams(
 }
 
 function refusal(message: string, code: ErrorCode = "conflict"): StreamPlan {
-  return { streams: [], obstacles: [{ code, field: "live", message }], warnings: [] };
+  const obstacle = { code, ...fieldIssue("live", coded("live_import_refused", message)) };
+  return { streams: [], obstacles: [obstacle], warnings: [] };
 }

@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { errorDetail, isAway, orFailure, VirtxError } from "../../../../model/error.ts";
+import { coded } from "../../../../model/message_codes.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../../model/placement_rules.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
@@ -235,10 +236,8 @@ export class RemoteAdministration {
     const users = [...(await replications.all()).values()].filter((record) => record.remote === id);
     if (users.length > 0 && !force) {
       const why = `it replicates ${listed(users.map((record) => record.name).map(quoteIfNeeded))}`;
-      throw new VirtxError(
-        "conflict",
-        msg`Cannot delete remote "${name}": ${why}; run [virtx replica delete], or use --force`,
-      );
+      const advice = coded("force_deletes_remote", msg`run [virtx replica delete], or use --force`);
+      throw new VirtxError("conflict", msg`Cannot delete remote "${name}": ${why}; ${advice}`);
     }
     await remotes.change(name, () => undefined, mode);
     if (!mode.isDryRun) await this.#visitors.revokeStale();

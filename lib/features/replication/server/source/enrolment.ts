@@ -184,7 +184,9 @@ export async function withdraw(
     const warning = record && await discardReplica(remotes, record).catch((error) => {
       if (!(error instanceof VirtxError)) throw error;
       if (force) return msg`the remote may still have the replica: ${error.detail}`;
-      const advice = isAway(error) ? "; --force ends the replication here only" : "";
+      const advice = isAway(error)
+        ? coded("force_ends_replication", msg`; --force ends the replication here only`)
+        : "";
       throw new VirtxError(error.code, msg`${error.detail}${advice}`);
     });
     if (site.inventory.vm(vm) !== undefined) await excludeFromSelections(site, vm);
