@@ -37,7 +37,7 @@ export function packagesFor(files: readonly string[], dependencies: Dependencies
     ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
     // A browser test uses these nodes, and has no network to install their server.
     ...loaded.has("tests/long/features/imports/proxmox_nodes.ts") ? ["openssh-server", "zstd"] : [],
-    ...has(/\/(page_protection|soak)_test/) ? ["rclone"] : [],
+    ...has(/\/(page_protection|page_overdue_buttons|soak)_test/) ? ["rclone"] : [],
   ];
 }
 

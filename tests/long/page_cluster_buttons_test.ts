@@ -1,10 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { LabHost } from "../../scripts/lab/host.ts";
+import { startSerf } from "../../scripts/lab/services.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { FuseStorage } from "../lab/support/fuse_storage.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
 import { ProblemButtons } from "../lab/support/problem_buttons.ts";
 import { FAST_POLLING } from "../lab/support/test_lab.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
+
+const POOL = "/vms/ds/nas";
+const KEYRING = "/etc/serf/keyring.json";
+const KEY_ROTATION = "/var/lib/virtxd/serf/rotation.json";
+
+/** The agents of this kind of lab have no key. Only for the last host of a cluster. */
+async function encryptGossip(host: LabHost): Promise<void> {
+  const file = `${host.disk}/etc/serf/agent.json`;
+  const agent = JSON.parse(await Deno.readTextFile(file));
+  const key = crypto.getRandomValues(new Uint8Array(32)).toBase64();
+  await Deno.writeTextFile(`${host.disk}${KEYRING}`, JSON.stringify([key]));
+  await Deno.writeTextFile(file, JSON.stringify({ ...agent, retry_join: [], keyring_file: KEYRING }));
+  await host.stopDaemon("serf");
+  await startSerf(host);
+}
 
 Deno.test("the button of each problem of a cluster ends it", async (t) => {
   await using lab = await pageLab(2, true, {}, FAST_POLLING);
@@ -14,6 +32,11 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
   const page = await lab.signedIn(1, "ada", "admin");
   const ui = new PageJobs(t, lab.browser, page);
   const problems = new ProblemButtons(ui, () => cluster.daemon(1));
+  const hosts = [cluster.host(1), cluster.host(2)];
+  await cli.must(
+    `set -e; virtx vm create -q web --cpu-model maximum --memory 64MiB --disk size=8MiB --host virt1 --start
+    virtx ha enable web --accept-no-watchdog`,
+  );
 
   await ui.job("high availability is thawed", "/ui/", async () => {
     await cli.must("virtx ha freeze");
@@ -22,38 +45,46 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
 
   await ui.job("a lack of room for a failover leads to the host that lacks it", "/ui/", async () => {
     const totalMiB = Number(await cli.must("awk '/MemTotal/ { print int($2 / 1024) }' /proc/meminfo"));
-    await cli.must(`set -e; virtx host set virt2 --memory-reserve ${totalMiB - 16}MiB
-      virtx vm create -q web --cpu-model maximum --memory 64MiB --disk size=8MiB --host virt1 --start
-      virtx ha enable web --accept-no-watchdog`);
+    await cli.must(`virtx host set virt2 --memory-reserve ${totalMiB - 16}MiB`);
     await problems.mends("ha_no_capacity", "Host settings", async () => {
       await sees(problems.dialog, "Settings of virt2");
       await problems.confirm({ "Memory reserve": "" });
     });
-    await cli.must("virtx vm kill web --yes");
   });
+  await cli.must("virtx vm kill web --yes && virtx vm delete web --storage --yes");
 
   await ui.job("a second host gets the CA", "/ui/", async () => {
-    await cli.must("virtx ca set virt1 --yes");
     await problems.mends("ca_single_holder", "Share the CA");
   });
 
-  await ui.job("a pool is checked again once it can be written", "/ui/", async () => {
-    const other = await CliHost.set(cluster, 2);
-    await cli.must("mkdir -p /vms/ds/nas /vms/export");
-    for (const desk of [cli, other]) await desk.must("mount --bind /vms/export /vms/ds/nas");
-    await cli.shows("virtx storage list", /nas +ok/);
-    await other.must("umount /vms/ds/nas && mkdir /vms/wrong && mount --bind /vms/wrong /vms/ds/nas");
-    await cli.sh("virtx storage add nas");
-    await problems.listed("pool_check_failed", /virtx storage check \/vms\/ds\/nas$/);
-    await other.must("umount /vms/ds/nas && mount --bind /vms/export /vms/ds/nas");
+  await ui.job("a pool is checked again once its locks reach both hosts", "/ui/", async () => {
+    await cli.must(`mkdir -p ${POOL} /vms/export`);
+    {
+      // FUSE keeps locks on each host.
+      await using mounts = new AsyncDisposableStack();
+      for (const host of hosts) mounts.use(await FuseStorage.mount(host, { from: "/vms/export", at: POOL }));
+      await cli.shows("virtx storage list", /nas +ok/);
+      await cli.sh("virtx storage add nas");
+      await problems.listed("pool_check_failed", /virtx storage check \/vms\/ds\/nas$/);
+    }
+    for (const host of hosts) await host.exec(["mount", "--bind", "/vms/export", POOL]);
     await cli.shows("virtx storage list", /nas +ok/);
     await problems.mends("pool_check_failed", "Check pool");
+  });
+
+  await ui.job("a rolling reboot that has failed is dismissed", "/ui/", async () => {
+    for (const host of hosts) await host.exec(["mount", "--bind", "/usr/bin/false", "/usr/bin/systemctl"]);
+    await cli.sh("virtx cluster reboot --yes");
+    await problems.mends("reboot_failed", "Dismiss the reboot");
+    await cli.sh("virtx host resume virt1; virtx host resume virt2");
   });
 
   await ui.job(
     "a host whose virtxd is down is not offered for removal, but a lost one is",
     "/ui/",
     async () => {
+      // For the next step: the removal cannot replace the gossip key.
+      await cli.must(`rm -f ${KEY_ROTATION}; mkdir -p ${KEY_ROTATION}`);
       await cluster.killDaemon(2);
       await problems.listed("host_unreachable", /^Its machine is up/);
       await cluster.host(2).crash();
@@ -63,4 +94,23 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
       await problems.mends("host_unreachable", "Remove host");
     },
   );
+
+  await ui.job("a gossip key that a removed host knows is rotated", "/ui/", async () => {
+    await encryptGossip(cli.host);
+    await cli.shows("virtx problem list -o json | grep -c serf_unavailable", /^0/);
+    await cli.shows("virtx cluster rekey --dry-run && echo possible", /possible/);
+    await problems.mends("gossip_key_stale", "Rotate the gossip key", async () => {
+      await cli.must(`rmdir ${KEY_ROTATION}`);
+      await problems.confirm();
+    });
+  });
+
+  await ui.job("a VM that has come back without high availability gets it again", "/ui/", async () => {
+    await cli.must("virtx trash restore web --yes");
+    await problems.mends(
+      "ha_not_restored",
+      "Enable HA",
+      () => problems.confirm({ "After a failure": "home", "Accept hosts without a watchdog": true }),
+    );
+  });
 });

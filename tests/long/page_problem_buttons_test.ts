@@ -46,7 +46,7 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await cli.shows("virtx problem list -o json | grep -c pool_full", /^0/);
     await trashInPool("big");
     await fillPool();
-    await problems.listed("pool_full", /^Run virtx trash empty --pool \/vms\/ds\/ssd to free 8(\.\d+)? MiB/);
+    await problems.listed("pool_full", /^Run virtx trash empty --pool \/vms\/ds\/ssd to free [89] MiB/);
     await (await problems.line("pool_full")).getByRole("button", { name: "Pool is full" }).click();
     await ui.look("problem-pool-full");
     await problems.mends("pool_full", "Empty the pool's trash", async () => {

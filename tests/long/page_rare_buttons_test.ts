@@ -1,13 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import assert from "node:assert/strict";
+import { FREE_FAILURES } from "../../lib/features/accounts/model/wrong_codes.ts";
 import { Runstate } from "../../lib/model/enums.ts";
+import { enrolledAccount } from "../lab/support/accounts.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
-import { pageLab } from "../lab/support/page_lab.ts";
+import { pageLab, sees } from "../lab/support/page_lab.ts";
 import { ProblemButtons } from "../lab/support/problem_buttons.ts";
 import { FAST_POLLING } from "../lab/support/test_lab.ts";
 import { addressTowards } from "../support/smtp_server.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --disk size=8MiB";
+const SMALL_POOL = "/vms/ds/small";
 
 Deno.test("the button of each rare problem of a single server ends it", async (t) => {
   await using lab = await pageLab(1, false, {}, FAST_POLLING);
@@ -65,9 +69,64 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cli.must("virtx notify delete ops --yes && virtx vm stop db");
   });
 
+  await ui.job("an account whose password is stolen is reset", "/ui/", async () => {
+    const [login] = await enrolledAccount(cluster.daemon(1), "eve");
+    for (let attempt = 0; attempt <= FREE_FAILURES; attempt++) {
+      await assert.rejects(cluster.daemon(1).json("POST", "/login", { ...login, passcode: "000000" }));
+    }
+    await problems.mends("login_codes_wrong", "Reset user", async () => {
+      await problems.dialog.locator("[type=submit]").click();
+      await sees(problems.dialog, /invitation/i);
+    });
+  });
+
+  /** Makes a VM with 64 MiB of data and its backup. Returns the backup's file. */
+  const backedUp = async (name: string): Promise<string> => {
+    await cli.must(`set -e; virtx vm create -q ${name} --cpu-model maximum --memory 32MiB \\
+      --disk path=/vms/ds/${name}.qcow2,size=128MiB
+      qemu-io -c 'write -q -P 7 0 64M' /vms/ds/${name}.qcow2; virtx vm backup ${name}`);
+    return (await cli.must(`ls /vms/ds/.virtxd/backups/${await lab.uuidOf(name)}/*/disk0.qcow2`)).trim();
+  };
+  const moveDiskTo = async (pool: string): Promise<void> => {
+    await ui.press(/^Move \S+\.qcow2$/);
+    await problems.confirm({ Pool: pool });
+  };
+  await cli.must(`mkdir ${SMALL_POOL} && mount -t tmpfs -o size=160m small ${SMALL_POOL}`);
+  await cli.shows("virtx storage list", /small +ok/);
+
+  await ui.job("a disk whose copy waits for room is moved", "/ui/", async () => {
+    await backedUp("shop");
+    await cli.must(`virtx backup restore shop --name shop2 --pool ${SMALL_POOL} --live --bandwidth 2MiB`);
+    await cli.must(
+      `fallocate -l $(($(df -m --output=avail ${SMALL_POOL} | tail -1) - 17))M ${SMALL_POOL}/filler`,
+    );
+    await problems.mends("disk_copy_paused", "Move disk", () => moveDiskTo("/vms"));
+    await cli.must(`rm ${SMALL_POOL}/filler; virtx vm kill shop2 --yes`);
+  });
+
+  await ui.job("a disk from a damaged backup is accepted by a move", "/ui/", async () => {
+    await cli.must(`qemu-io -c 'write -q -P 9 60M 512' ${await backedUp("blog")}`);
+    await cli.must("virtx backup restore blog --name blog2 --live");
+    await problems.mends("disk_source_damaged", "Move disk", () => moveDiskTo(SMALL_POOL));
+    await cli.must("virtx vm kill blog2 --yes");
+  });
+
+  await ui.job("low memory leads to the largest guest", "/ui/", async () => {
+    await cli.must(`${CREATE} hog --memory 256MiB --start`);
+    // The lab's hosts share the machine's memory, so the kernel's answer is replaced.
+    await cli.must(`set -e; sed 's/^MemAvailable:.*/MemAvailable: 65536 kB/' /proc/meminfo >/run/meminfo
+      mount --bind /run/meminfo /proc/meminfo`);
+    await problems.listed("host_memory_low", /^The largest guest is VM "hog" with .* the memory$/);
+    await problems.mends("host_memory_low", "Edit VM", async () => {
+      await problems.setMemory("64 MiB");
+      await cli.must("umount -l /proc/meminfo && virtx vm kill hog --yes");
+    });
+  });
+
   await ui.job("a file in the trash that nobody has deleted is restored", "/ui/", async () => {
     await cli.must(`set -e; ${CREATE} old --memory 32MiB; virtx vm delete old --storage --yes
       for file in /vms/ds/.virtxd/trash/*/0; do echo other >> $file; done`);
+    await page.goto("about:blank"); // a page would fail to load its scripts
     // The trash is checked at each start.
     await cluster.killDaemon(1);
     await cluster.startDaemon(1);

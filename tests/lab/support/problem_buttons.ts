@@ -33,23 +33,26 @@ export class ProblemButtons {
   }
 
   /** Shows a problem on the home page, and returns its line. */
-  async line(code: ProblemCode): Promise<Locator> {
+  async line(code: ProblemCode, subject = ""): Promise<Locator> {
     const { page } = this.ui;
     await this.listed(code);
     await page.goto("/ui/");
-    const line = problemLine(page, code).first();
+    const line = problemLine(page, code).filter({ hasText: subject }).first();
     const more = button(page, "All \\d+ problems");
     await line.or(more).first().waitFor();
     if (await more.count() > 0) await more.click();
-    return line;
+    const members = button(line, "Show all");
+    if (await members.count() === 0) return line;
+    await members.click();
+    return problemLine(page, code).filter({ hasText: subject, has: page.locator("button.title") }).first();
   }
 
   /**
    * Presses a problem's button, which must have this label and know what it acts on.
    * @param label with `> ` before it for a further remedy, which the line has folded
    */
-  async press(code: ProblemCode, label: string): Promise<void> {
-    const line = await this.line(code);
+  async press(code: ProblemCode, label: string, subject = ""): Promise<void> {
+    const line = await this.line(code, subject);
     if (label.startsWith("> ")) {
       await line.locator("button.title").click();
       return await line.getByRole("button", { name: label.slice(2), exact: true }).click();
@@ -64,15 +67,18 @@ export class ProblemButtons {
   /**
    * Presses a problem's button, does what follows, and sees the problem end.
    * @param finish by default, it confirms the dialog
+   * @param subject a part of its name, if several have that problem
    */
-  async mends(code: ProblemCode, label: string, finish = () => this.confirm()): Promise<void> {
-    await this.press(code, label);
+  async mends(code: ProblemCode, label: string, finish = () => this.confirm(), subject = ""): Promise<void> {
+    await this.press(code, label, subject);
     await finish();
-    const isOver = async () => !(await this.#all()).some((one) => one.code === code) || undefined;
+    const isOver = async () =>
+      !(await this.#all()).some((one) => one.code === code && one.subject.name.includes(subject)) ||
+      undefined;
     await until(`${code} to end`, isOver, TIMEOUT_MS, POLL_MS);
     await this.ui.page.goto("/ui/");
     await this.ui.settled();
-    await problemLine(this.ui.page, code).waitFor({ state: "detached" });
+    await problemLine(this.ui.page, code).filter({ hasText: subject }).waitFor({ state: "detached" });
   }
 
   /** Submits the open dialog, and types what it asks for. */

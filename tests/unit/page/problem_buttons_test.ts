@@ -17,25 +17,10 @@ const NOT_PRESSED: Readonly<Record<string, readonly ProblemCode[]>> = {
     "disk_evicted",
     "disk_unfenced",
   ],
-  "a lab could provoke it, but has no such test yet": [
-    "backup_target_shared",
-    "disk_copy_paused",
-    "disk_source_damaged",
-    "gossip_key_stale",
-    "ha_not_restored",
-    "login_codes_wrong",
-    "reboot_failed",
-    "replica_unfit",
-    "replica_unverified",
-    "token_expiring",
-    "trust_expiring",
-    "vault_source_silent",
-    "vault_vm_silent",
-  ],
 };
 
 /** These buttons only lead to a screen. */
-const ONLY_SHOWS = / (get|list|status|diagnose)$/;
+const ONLY_SHOWS = / (get|list|status|--status|diagnose)$/;
 /** How many lines around a code may belong to its report. */
 const REPORT_LINES = 6;
 
