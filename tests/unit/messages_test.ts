@@ -87,7 +87,7 @@ function flagsIn(text: string): readonly string[] {
 function unknownSuggestions(text: string): readonly string[] {
   const calls = text.matchAll(/(?<![\w/.-])virtx ([a-z](?:(?! virtx | -- | and | or |[.,:] )[^;()|\n`"])*)/g);
   return Array.from(calls).flatMap(([, line = ""]) => {
-    const words = line.trim().replace(/[.X]$/, "").split(/\s+/);
+    const words = line.trim().replace(/[.?X]$/, "").split(/\s+/);
     const { command } = findCommand(words, CATALOGUE) ?? {};
     if (command === undefined) {
       const group = line.split(/X| --| </)[0]?.trim();
@@ -131,7 +131,10 @@ Deno.test("the texts of lib/", async (t) => {
     const known = new Set([...flags.flatMap(({ name, alias }) => [name, alias]), ...ofDaemon]);
     const otherProgram =
       /\b(virsh|systemctl|journalctl|usermod|groupadd|firewall-cmd|curl|libvirtd|wdmd|blockdev|qm|dracut)\b/;
-    const unknown = texts.filter(({ text }) => !otherProgram.test(text))
+    // The hints for other tools' habits name their flags.
+    const unknown = texts.filter(({ path, text }) =>
+      !otherProgram.test(text) && path !== "lib/cli/parse/foreign.ts"
+    )
       .flatMap(({ path, text }) =>
         flagsIn(text).filter((flag) => !known.has(flag)).map((flag) => `${path}: --${flag}`)
       );
