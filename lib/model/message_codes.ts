@@ -13,6 +13,8 @@ export type MessageCode =
   | "create_only"
   /** An appliance has several sizes. They are its subjects, the default first. */
   | "deployment_sizes"
+  /** A new file lies directly in a pool that is named like its VM. A generated path must avoid that pool. */
+  | "in_namesake_pool"
   /** Another connection to the server would fail in the same way. */
   | "lasting_failure"
   /** A host has too little memory or too few huge pages. */

@@ -15,6 +15,7 @@ import type { Tree } from "../posix/tree.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { FailedChecks, type FileSystemIdentity, isAbout } from "./failed_checks.ts";
 import { decodeStorageId, encodeStorageId, ID_FILE, type StorageId } from "./storage_id.ts";
+import { asTaken, vmDirectory } from "../model/definition/new_paths.ts";
 
 /** The directory of the records on the shared storage. */
 const RECORDS = `${OWN_DIRECTORY}/pools`;
@@ -63,6 +64,28 @@ export class Pools {
     const root = `${this.#o.tree.root}/ds`;
     const mounts = all.filter(({ path }) => isBelow(path, root));
     return new Map(mounts.map((mount) => [`${IMAGES_ROOT}${mount.path.slice(root.length)}`, mount]));
+  }
+
+  /** Whether this host has a pool at a directory, or any host has recorded one there. */
+  async isMountPoint(directory: string): Promise<boolean> {
+    if (!isBelow(directory, IMAGES_ROOT)) return false;
+    if (this.mounted().has(directory)) return true;
+    const { tree } = this.#o;
+    const record = await onStorage(
+      msg`Cannot read the records of pools`,
+      () => tree.files.lstat(tree.at(recordOf(directory))),
+    );
+    return record !== undefined;
+  }
+
+  /** The mount points that {@link vmDirectory} must avoid for a VM in a pool, as taken paths. */
+  async takenFor(vmName: string, pool: string = SHARED_ROOT): Promise<ReadonlySet<string>> {
+    const taken = new Set<string>();
+    while (true) {
+      const directory = vmDirectory(vmName, pool, taken);
+      if (!await this.isMountPoint(directory)) return taken;
+      taken.add(asTaken(directory));
+    }
   }
 
   /** Whether a path is in a pool whose file system only this host can use. */

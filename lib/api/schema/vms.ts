@@ -424,7 +424,8 @@ export const VmCreateOptionsSchema = z.strictObject({
   renumber: z.array(text("The path of a disk")).max(DEVICES_MAX + 1).optional().openapi({
     description:
       "Paths of new disks with a name like disk0.qcow2 or web1.disk0. If such a path is taken, the disk " +
-      "gets the lowest free number instead",
+      "gets the lowest free number instead. If its directory is a pool that is named like the VM, the disk " +
+      "goes into vm-NAME beside that pool",
   }),
   start: StartAfterwards,
 }).openapi("VmCreateOptions") satisfies z.ZodType<model.VmCreateOptions>;

@@ -33,6 +33,7 @@ import { type Handover, handOver } from "../../model/definition/kept_disks.ts";
 import { withKnownUserData } from "../changes/cloud_init_input.ts";
 import { ifAnswered } from "../../client/optional.ts";
 import type { Named } from "../../client/resolve.ts";
+import { asTaken, parentOf } from "../../model/definition/new_paths.ts";
 
 export interface VmSite extends Site {
   readonly user: () => Promise<Whoami>;
@@ -65,6 +66,12 @@ export function planCreation(
   const plan: VmPlan = { now: undefined, def, inherited: new Set() };
   if (!def.relaxed_limits) requireNewName(name);
 
+  // The check corrects the paths in this list.
+  const changes: Difference[] = [
+    ...shownAsNew(site, def),
+    ...kept.map(({ label, path }) => ({ field: `kept disk ${label}`, before: "", after: path })),
+  ];
+
   /** Chooses the host, and paths that are free. */
   const prepare = async (isEarly: boolean): Promise<[ApiRequest, () => Promise<DefinitionVerdict>]> => {
     const isChosen = pinned !== "" || directory.hosts.length === 1;
@@ -79,9 +86,11 @@ export function planCreation(
         JSON.stringify(def),
         () => isEarly ? verdictToday(site, def, creating, plan.inherited) : cluster.verdictOn(creating(def)),
       );
-    const taken = await takenPaths(undefined, define, async (def) => (await judge(def)).obstacles);
+    const taken = await takenPaths(undefined, define, judge);
     const final = define(taken);
     if (isEarly) warnOfLeftDisks(site, taken, [final]);
+    const corrected = new Map(shownAsNew(site, final).map((change) => [change.field, change]));
+    for (const [at, change] of changes.entries()) changes[at] = corrected.get(change.field) ?? change;
     return [creating(final), () => judge(final)];
   };
   const create: Action = async (options) => {
@@ -108,10 +117,7 @@ export function planCreation(
   };
   return {
     action: "create",
-    changes: [
-      ...shownAsNew(site, def),
-      ...kept.map(({ label, path }) => ({ field: `kept disk ${label}`, before: "", after: path })),
-    ],
+    changes,
     host: pinned,
     owner: "",
     vm: plan,
@@ -160,6 +166,7 @@ function warnOfLeftDisks(
 ): void {
   const own = new Set(defs.flatMap((def) => allDisks(def).map(({ path }) => path)));
   for (const path of taken.difference(own)) {
+    if (path === asTaken(parentOf(path))) continue; // a pool, not a file
     warn(
       `vm/${
         defs[0].name

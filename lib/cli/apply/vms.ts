@@ -143,7 +143,8 @@ export function openVms(site: Site): OpenKind {
       site.warn(`vm/${name}: some changes wait for its next start`);
     }
     const vm = (): Named => ({ name, uuid: now?.uuid ?? site.newVms.get(name) ?? "" });
-    const changes = [...step.changes], phases = { ...step.phases };
+    const { changes } = step; // not a copy, since the step's check may correct it
+    const phases = { ...step.phases };
 
     // Nothing starts a VM that was off while its host is away. Whether one still runs is unknown.
     const last = byName.get(name)?.[0]?.lastrunstate ?? Runstate.none;

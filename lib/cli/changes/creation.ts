@@ -75,8 +75,8 @@ export async function createVm(
   const renumbered = async (): Promise<VmCreateOptions> => ({
     ...wanted,
     vmdef: await withFreeNumbers(wanted.vmdef, typed, async (vmdef) => {
-      if (similar === undefined) return [];
-      return (await ifAnswered(cluster.verdictOn(creating({ ...wanted, vmdef }, input))))?.obstacles ?? [];
+      if (similar === undefined) return undefined;
+      return await ifAnswered(cluster.verdictOn(creating({ ...wanted, vmdef }, input)));
     }),
   });
   if (input.flag("dry-run")) return await tryOut(context, cluster, await renumbered(), input);
@@ -94,7 +94,7 @@ export async function createVm(
   };
   // The route for imports does not renumber.
   if (wanted.ova !== undefined) return await request(await renumbered());
-  const vmdef = await withFreeNumbers(wanted.vmdef, typed, () => Promise.resolve([]));
+  const vmdef = await withFreeNumbers(wanted.vmdef, typed, () => Promise.resolve(undefined));
   const renumber = generatedDisks(vmdef, typed).map(({ path }) => path);
   try {
     return await request({ ...wanted, vmdef, ...renumber.length > 0 && { renumber } });

@@ -3,6 +3,7 @@ import type { Cluster } from "../../client/cluster.ts";
 import { isPool, namedPool, poolPath } from "../../client/pools.ts";
 import { VirtxError } from "../../model/error.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
+import type { PoolItem } from "../../client/storage.ts";
 
 /** The value of `pool=` in a --disk flag. See flag_values.ts for commas. */
 const POOL = /(?<=(?:^|(?<!,),)\s*pool\s*=)(?:[^,]|,,)*/;
@@ -33,7 +34,12 @@ export async function pathOfPool(
 }
 
 async function poolPaths(cluster: Pick<Cluster, "storage">, what: string): Promise<(name: string) => string> {
-  const pools = (await cluster.storage()).items.filter(isPool);
+  return poolFinder((await cluster.storage()).items, what);
+}
+
+/** Finds the paths of pools in a list that was already read. See {@link pathOfPool}. */
+export function poolFinder(listed: readonly PoolItem[], what: string): (name: string) => string {
+  const pools = listed.filter(isPool);
   return (name) => {
     const pool = namedPool(name, pools);
     if (pool !== undefined) return pool.name;

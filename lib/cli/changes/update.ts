@@ -100,9 +100,9 @@ export async function withFreePaths(
     return last.def;
   };
   const taken = await takenPaths(read.def, remembering, async (def) => {
-    if (!read.tag) return []; // a host of the prototype would ignore dry_run and change the VM
+    if (!read.tag) return undefined; // a host of the prototype would ignore dry_run and change the VM
     // The update itself reports errors.
-    return (await ifAnswered(cluster.verdictOn(updating(vm, read, def, input))))?.obstacles ?? [];
+    return await ifAnswered(cluster.verdictOn(updating(vm, read, def, input)));
   }, read.former_paths);
   // The set is the same unless the search gave up. Building a definition is the main cost of a plan.
   return last?.taken === taken ? last.def : await define(taken);

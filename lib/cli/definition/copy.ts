@@ -7,7 +7,14 @@ import { IMAGES_ROOT, isBelow } from "../../model/paths.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../model/vm.ts";
 import { isVolume, volumeAt, volumePoolPath } from "../../model/storage/volume.ts";
 import { inherited, shared, withOwnIdentity } from "../../model/definition/second_vm.ts";
-import { newPath, provisioningAt } from "../../model/definition/new_paths.ts";
+import {
+  asTaken,
+  fileName,
+  newPath,
+  parentOf,
+  provisioningAt,
+  vmDirectory,
+} from "../../model/definition/new_paths.ts";
 import { msg } from "../../model/message.ts";
 
 /**
@@ -45,15 +52,23 @@ export function copyDefinition(def: Vmdef, name: string): Vmdef {
 /**
  * Derives the definition of a clone. Each disk that it writes to is copied, also an unmanaged one.
  * @param pool the path of the pool for the copies. By default each is beside the directory of its original
+ * @param pools the paths of the pools that the VM's host has
  * @throws VirtxError invalid: a disk is no image file
  */
-export function cloneDefinition(def: Vmdef, name: string, pool?: string): Vmdef {
-  const taken = new Set(allDisks(def).map(({ path }) => path));
+export function cloneDefinition(
+  def: Vmdef,
+  name: string,
+  pool?: string,
+  pools: readonly string[] = [],
+): Vmdef {
+  const taken = new Set([...allDisks(def).map(({ path }) => path), ...pools.map(asTaken)]);
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk): Disk => {
     if (!isWritten(disk)) return shared(disk);
-    const parts = disk.path.split("/").slice(0, -1);
-    const isOwnDirectory = parts.at(-1) === def.name && isBelow(parts.join("/"), IMAGES_ROOT);
-    const beside = (isOwnDirectory ? parts.slice(0, -1) : parts).join("/");
+    const directory = parentOf(disk.path);
+    const isNamed = fileName(directory) === def.name ||
+      directory === vmDirectory(def.name, parentOf(directory), taken);
+    const isOwnDirectory = isNamed && isBelow(directory, IMAGES_ROOT) && !pools.includes(directory);
+    const beside = isOwnDirectory ? parentOf(directory) : directory;
     const path = supports(disk.path, "copy") ? newPath(disk, name, taken, pool ?? beside) : undefined;
     if (path === undefined) {
       const problem = hostFileProblem(disk.path) ?? "is not an image file that can be read";
@@ -81,9 +96,9 @@ function copiedPath(disk: Disk, from: string, to: string, taken: ReadonlySet<str
   if (isVolume(disk.path)) return newPath(disk, to, taken, volumePoolPath(volumeAt(disk.path).pool));
   if (inNetworkPool(disk.path)) return newPath(disk, to, taken, networkAddress(disk.path).poolPath);
   if (needsLease(disk.path)) return undefined;
-  const old = `${IMAGES_ROOT}/${from}`;
+  const old = vmDirectory(from);
   const fresh = newPath(disk, to, taken);
   if (fresh === undefined) return undefined;
-  const same = isBelow(disk.path, old) ? `${IMAGES_ROOT}/${to}${disk.path.slice(old.length)}` : fresh;
+  const same = isBelow(disk.path, old) ? `${vmDirectory(to)}${disk.path.slice(old.length)}` : fresh;
   return taken.has(same) ? fresh : same;
 }

@@ -10,6 +10,7 @@ import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { withOwnIdentity } from "../../model/definition/second_vm.ts";
 import { keyedNet, pairs } from "./flag_values.ts";
 import { type DefinitionFlags, definitionFromFlags } from "./flags.ts";
+import { fileName, vmDirectory } from "../../model/definition/new_paths.ts";
 
 /** Applies flags to the proposal of an import. @throws VirtxError invalid */
 export function importedDefinition(
@@ -28,7 +29,7 @@ export function importedDefinition(
   ) => ({
     ...disk,
     ...losesIde && disk.bus === DiskBus.ide && { bus: DiskBus.sata },
-    path: disk.path.replace(`${IMAGES_ROOT}/${found.name}/`, () => `${IMAGES_ROOT}/${name}/`),
+    path: name === found.name || disk.path === "" ? disk.path : `${vmDirectory(name)}/${fileName(disk.path)}`,
   }));
   // A trusted export has its networks, unless --net chooses others.
   const isConnected = found.nets.length > 0 && !flags.net?.length;

@@ -3,17 +3,20 @@ import { VirtxError } from "../../model/error.ts";
 import { inNetworkPool } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { copyOfDisk } from "./copy.ts";
-import { directoryIn, fileName, newPath } from "../../model/definition/new_paths.ts";
+import { fileName, newPath, vmDirectory } from "../../model/definition/new_paths.ts";
 import { isVolume } from "../../model/storage/volume.ts";
 
-/** The path that a disk of a VM gets in another pool. @param taken volumes to avoid */
+/**
+ * The path that a disk of a VM gets in another pool.
+ * @param taken volumes to avoid, and the mount points of pools; see `asTaken`
+ */
 export function pathInPool(def: Vmdef, disk: Disk, pool: string, taken: Iterable<string> = []): string {
   const name = fileName(disk.path).replace(/(?<!\.qcow2|\.raw)(\.img)?$/, ".qcow2");
   const others = new Set(
     [...allDisks(def).map(({ path }) => path), ...taken].filter((path) => path !== disk.path),
   );
   return (inNetworkPool(pool) || isVolume(pool)) && newPath({ size: 1 }, def.name, others, pool) ||
-    `${directoryIn(pool, def.name)}/${name}`;
+    `${vmDirectory(def.name, pool, others)}/${name}`;
 }
 
 /** @throws VirtxError invalid: it is there already */

@@ -92,7 +92,7 @@ export async function withKeptDisks(
   if (items.length === 0) return { def: wanted, host: "", notes };
   const handover = handOver(wanted, items);
   return {
-    def: await withFreeNumbers(handover.def, typed, () => Promise.resolve([])),
+    def: await withFreeNumbers(handover.def, typed, () => Promise.resolve(undefined)),
     host: handover.host,
     notes: [...handoverNotes(handover, `the earlier ${quoteIfNeeded(wanted.name)} has left`), ...notes],
   };

@@ -13,7 +13,7 @@ import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import { showDialog } from "../parts/overlays.tsx";
-import { defaultPoolOf, usePoolChoices } from "../parts/pool_choices.ts";
+import { defaultPoolOf, usePoolChoices, usePoolPaths } from "../parts/pool_choices.ts";
 import { creating, isOff, readSizedVm } from "./definitions.ts";
 import { linesOf } from "../parts/tags.tsx";
 import { useReconnection } from "../parts/reconnection.ts";
@@ -131,6 +131,7 @@ function CloneForm(
   { vm, def, snapshot }: { readonly vm: VmRow; readonly def: Vmdef; readonly snapshot: string | undefined },
 ): JSX.Element {
   const pools = usePoolChoices(vm.host, "copy");
+  const allPools = usePoolPaths(vm.host);
   const reconnection = useReconnection(def);
   return (
     <FormDialog
@@ -146,7 +147,7 @@ function CloneForm(
       plan={({ name, pool, net, start }) => {
         const { nets = def.nets, words } = reconnection.plan(net);
         const { def: trusted, notes } = withoutUntrusted({ ...def, nets });
-        const vmdef = withRemovedSettings(cloneDefinition(trusted, name, pool || undefined), def);
+        const vmdef = withRemovedSettings(cloneDefinition(trusted, name, pool || undefined, allPools), def);
         return {
           call: creating(() => ({ vmdef, host: vm.host, clone_of: vm.uuid, snapshot }), start),
           words: ["vm", "clone", ...vmWords([vm]), name, ...flags({ snapshot, pool, start }), ...words],

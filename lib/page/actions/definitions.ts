@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads, creates and updates VMs for forms. */
-import { withFreeNumbers } from "../../model/definition/free_paths.ts";
+import { isInNamesakePool, withFreeNumbers } from "../../model/definition/free_paths.ts";
 import type { DefinitionVerdict, HaVm, MigrationVerdict, Vm } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import { withRemovedSettings } from "../../model/definition/settings.ts";
@@ -102,16 +102,21 @@ export async function advise(
   const problem = newNameProblem(vmdef.name);
   if (problem) throw new ApiError(`The name ${problem}`);
   // Users whose token is for certain hosts get no ranking.
-  const ranking = rest.clone_of ? [] : await ask("POST /placement/ranking", { body: { vmdef }, signal })
-    .then(({ items }) => items, () => []);
-  const host = rest.host || withDisks || (ranking[0]?.host ?? anyHost());
-  const check = (vmdef: Vmdef): Promise<DefinitionVerdict> =>
-    ova === undefined
+  const rank = async (vmdef: Vmdef): Promise<readonly MigrationVerdict[]> =>
+    rest.clone_of ? [] : await ask("POST /placement/ranking", { body: { vmdef }, signal })
+      .then(({ items }) => items, () => []);
+  let ranking = await rank(vmdef);
+  const check = (vmdef: Vmdef): Promise<DefinitionVerdict> => {
+    const host = rest.host || withDisks || (ranking[0]?.host ?? anyHost());
+    return ova === undefined
       ? ask("POST /vms?dry_run=true", { body: { ...rest, vmdef, host }, signal }).then(noted)
       : ask("POST /ova/import?dry_run=true", { body: { ...rest, vmdef, host, ova }, signal });
+  };
   const verdict = await check(vmdef);
-  if (verdict.fits) return { ranking, verdict, vmdef };
-  const free = await withFreeNumbers(vmdef, [], async (def) => (await check(def)).obstacles);
+  const changesPool = verdict.warnings.some(isInNamesakePool);
+  if (verdict.fits && !changesPool) return { ranking, verdict, vmdef };
+  const free = await withFreeNumbers(vmdef, [], check);
+  if (changesPool) ranking = await rank(free);
   return { ranking, verdict: await check(free), vmdef: free };
 }
 

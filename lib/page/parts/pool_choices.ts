@@ -8,6 +8,12 @@ import { SHARED_ROOT } from "../../model/paths.ts";
 
 export type Choices = readonly (readonly [value: string, text: string])[];
 
+/** The paths of all file pools, also of those that take no disks. Other hosts may be slow to answer. */
+export function usePoolPaths(host: string): readonly string[] {
+  const lists = [useJson("GET /storage", { query: { host } }), useJson("GET /storage", {})];
+  return lists.flatMap(({ value }) => value?.items.map(({ path }) => path) ?? []);
+}
+
 /** The pools of a host that can take something. Backups need files, and their default comes first. */
 export function usePoolChoices(host: string | undefined, use: "backup" | "copy" | "empty"): Choices {
   const { items = [], network = [], lvm = [] } =

@@ -121,9 +121,7 @@ function LoadedForm<Changes extends object>(
       takenPaths(
         seen.def,
         (taken) => draftOf(taken).vmdef ?? seen.def,
-        async (def) =>
-          (await ask("PUT /vms/{uuid}?dry_run=true", { uuid, body: bodyOf(def), signal }))
-            .obstacles,
+        (def) => ask("PUT /vms/{uuid}?dry_run=true", { uuid, body: bodyOf(def), signal }),
         seen.former_paths,
       ),
     { afterMs: TYPING_MS },

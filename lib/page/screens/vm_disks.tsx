@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
-import { fileName } from "../../model/definition/new_paths.ts";
+import { asTaken, fileName } from "../../model/definition/new_paths.ts";
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { pathInPool } from "../../cli/definition/moved_disk.ts";
 import { DiskDevice, Runstate } from "../../model/enums.ts";
@@ -16,7 +16,7 @@ import { vmWords } from "../parts/command_line.tsx";
 import { escaped, flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
 import type { Offer } from "../parts/list.tsx";
-import { type Choices, usePoolChoices } from "../parts/pool_choices.ts";
+import { type Choices, usePoolChoices, usePoolPaths } from "../parts/pool_choices.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { FileField } from "../parts/file_field.tsx";
 import { growDisk } from "./grow_disk.tsx";
@@ -120,7 +120,8 @@ async function move(vm: VmRow, { path }: Disk): Promise<void> {
 }
 
 function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Element {
-  const pathIn = (pool: string): string => pathInPool(read.def, disk, pool);
+  const allPools = usePoolPaths(vm.host);
+  const pathIn = (pool: string): string => pathInPool(read.def, disk, pool, allPools.map(asTaken));
   const pools = usePoolChoices(vm.host, "copy").filter(([pool]) => pathIn(pool) !== disk.path);
   const options: Choices = [["", pools.length > 0 ? "Choose a pool" : "No other pool"], ...pools];
   const isOwn = ownsStorage(disk) && !disk.readonly;
@@ -138,7 +139,7 @@ function MoveForm({ vm, read, disk }: Props & { readonly disk: Disk }): JSX.Elem
         losesSnapshots(pool) && { key: "drop", label: "Delete snapshots that cannot move along" },
       ]}
       plan={({ pool, keep, drop }) => ({
-        call: movingDisk(read, disk, { pool, keep, drop }),
+        call: movingDisk(read, disk, { pool, pools: allPools, keep, drop }),
         words: [
           "vm",
           "move-disk",

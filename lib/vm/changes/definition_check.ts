@@ -40,6 +40,7 @@ import { keepObstacles } from "./kept_disks.ts";
 import { installCommand } from "../../posix/distribution.ts";
 import { describeFree } from "../../storage/pool_room.ts";
 import { coded } from "../../model/message_codes.ts";
+import { namesakePoolWarnings } from "./namesake_pools.ts";
 
 const UNLOCKED_WARNING = msg`the file locks of its pool miss a host; move the disk with [virtx vm move-disk]`;
 
@@ -182,6 +183,7 @@ export class DefinitionChecker {
         ...this.#capacity(def, guestMiB),
         ...networks,
         ...isRestored || arrivesFrom ? [] : guestWarnings(def, old),
+        ...isInPool ? [] : await namesakePoolWarnings(this.#o.storage.pools, def, old),
         ...backupPoolWarnings(def, old, this.#o.storage.pools),
         ...await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),

@@ -315,7 +315,7 @@ export class DeletedVms implements TrashUseCases {
       return isTaken && !exists ? { ...asItWas, target: { paths: variables } } : asItWas;
     }
     const isFile = async (path: string): Promise<boolean> => await storage.disks.mark(path) !== undefined;
-    const paths = await pathsForName(info, { name, entry: id }, isFile);
+    const paths = await pathsForName(info, { name, entry: id }, isFile, storage.pools);
     const namesake = [...inventory.vms()].find((other) => other.name === name);
     if (namesake) {
       throw new VirtxError("duplicate", msg`VM ${namesake.uuid} has the name "${name}"; choose another`);

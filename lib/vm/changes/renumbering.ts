@@ -8,15 +8,16 @@ import type { VmUseCases } from "../interfaces/use_cases.ts";
 type Request = Parameters<VmUseCases["create"]>[0];
 
 /**
- * Creates a VM, with other numbers for those paths in `renumber` that are taken. It looks for free ones only
- * after a refusal, because that repeats all checks and a generated path is rarely taken.
+ * Creates a VM, with others for those paths in `renumber` that are taken or in a pool with the VM's name. It
+ * looks for free ones only after a refusal,
+ * because that repeats all checks and a generated path is rarely taken.
  */
 export async function createRenumbering(
   vms: Pick<VmUseCases, "create" | "checkCreate">,
   ...[{ renumber = [], ...options }, uuid, control]: Parameters<VmUseCases["create"]>
 ): Promise<string> {
   try {
-    return await vms.create(options, uuid, control);
+    return await vms.create({ ...options, renumber }, uuid, control);
   } catch (error) {
     if (renumber.length === 0 || !refusesPath(error)) throw error;
     const vmdef = await renumbered(vms, options, renumber);
@@ -30,7 +31,7 @@ export async function checkRenumbering(
   vms: Pick<VmUseCases, "checkCreate">,
   { renumber = [], ...options }: Request,
 ): Promise<DefinitionVerdict> {
-  const verdict = await vms.checkCreate(options);
+  const verdict = await vms.checkCreate({ ...options, renumber });
   if (renumber.length === 0 || !verdict.obstacles.some(isAboutPath)) return verdict;
   return await vms.checkCreate({ ...options, vmdef: await renumbered(vms, options, renumber) });
 }
@@ -47,7 +48,7 @@ async function renumbered(
   return await withFreeNumbers(
     request.vmdef,
     kept.map(({ path }) => path),
-    async (vmdef) => (await vms.checkCreate({ ...request, vmdef })).obstacles,
+    (vmdef) => vms.checkCreate({ ...request, vmdef }),
   );
 }
 

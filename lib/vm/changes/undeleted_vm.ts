@@ -27,6 +27,8 @@ import { editWithEarlierDisks } from "../../domain_xml/edit/earlier_disks.ts";
 import { allDisks, type CustomField } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import type { LeftDisks } from "./left_disks.ts";
+import { vmDirectory } from "../../model/definition/new_paths.ts";
+import type { Pools } from "../../storage/pools.ts";
 
 type Paths = Readonly<Record<string, string>>;
 
@@ -39,13 +41,14 @@ export async function pathsForName(
   { files, target }: Pick<TrashInfo, "files" | "target">,
   { name, entry }: { readonly name: string; readonly entry: string },
   exists: (path: string) => Promise<boolean>,
+  pools: Pick<Pools, "takenFor">,
 ): Promise<Paths> {
   const isDirectory = !name.includes("/") && !name.startsWith(".");
   const problem = nameProblem(name, NAME_MAX) ?? newNameProblem(name) ??
     (isDirectory ? undefined : msg`must not have a "/" or begin with ".", since it also names a directory`);
   if (problem) throw new VirtxError("invalid", msg`The name ${JSON.stringify(name)} ${safe(problem)}`);
-  const usual = pathsIn(name, files);
-  const apart = pathsIn(`${name.slice(0, NAME_MAX - 9)}-${entry.slice(0, 8)}`, files);
+  const usual = await pathsIn(name, files, pools);
+  const apart = await pathsIn(`${name.slice(0, NAME_MAX - 9)}-${entry.slice(0, 8)}`, files, pools);
   // An interrupted restore has put its own files there.
   const begun = [usual, apart].find((paths) =>
     Object.entries(paths).some(([from, to]) => target?.paths[from] === to)
@@ -55,17 +58,24 @@ export async function pathsForName(
   return taken.includes(true) ? apart : usual;
 }
 
-function pathsIn(name: string, files: readonly TrashedFile[]): Paths {
+async function pathsIn(
+  name: string,
+  files: readonly TrashedFile[],
+  pools: Pick<Pools, "takenFor">,
+): Promise<Paths> {
   const disks = files.filter(({ path }) => !isBelow(path, VARIABLES_ROOT));
   const areNamesUnique = new Set(disks.map(({ path }) => splitName(path).base)).size === disks.length;
   const volumes = disks.map(({ path }) => path).filter(inNetworkPool);
-  return Object.fromEntries(disks.map(({ path, pool }) => {
-    if (volumes.includes(path)) {
-      return [path, `${networkAddress(path).poolPath}/${volumeName(name, volumes.indexOf(path))}`];
-    }
-    const root = pool === "" ? IMAGES_ROOT : pathOf(pool);
-    return [path, `${root}/${name}/${areNamesUnique ? splitName(path).base : path.slice(root.length + 1)}`];
-  }));
+  return Object.fromEntries(
+    await Array.fromAsync(disks, async ({ path, pool }) => {
+      if (volumes.includes(path)) {
+        return [path, `${networkAddress(path).poolPath}/${volumeName(name, volumes.indexOf(path))}`];
+      }
+      const root = pool === "" ? IMAGES_ROOT : pathOf(pool);
+      const directory = vmDirectory(name, root, await pools.takenFor(name, root));
+      return [path, `${directory}/${areNamesUnique ? splitName(path).base : path.slice(root.length + 1)}`];
+    }),
+  );
 }
 
 export interface Renaming {

@@ -16,11 +16,11 @@ import {
   sourceIn,
   sourceName,
 } from "../../model/storage/ova.ts";
-import { IMAGES_ROOT } from "../../model/paths.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import type { Disk } from "../../model/vm.ts";
 import { ceilSize } from "../../model/sizes.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import type { Appliances } from "../../storage/images/appliances.ts";
+import type { Storage } from "../../storage/host/storage.ts";
 import { toMiB } from "../../storage/image.ts";
 import { type DataRange, overlap } from "../../storage/formats/disks.ts";
 import { refuse } from "../../storage/formats/slice.ts";
@@ -32,6 +32,7 @@ import { sourceObstacles } from "./obstacles.ts";
 import { readOvf } from "./ovf.ts";
 import { locateVolume, readProxmoxSource } from "./proxmox_source.ts";
 import { readVmx } from "./vmx.ts";
+import { vmDirectory } from "../../model/definition/new_paths.ts";
 
 const DISKS_MAX = 256;
 /** VMware lists absent devices too, and Proxmox repeats the keys in each snapshot. */
@@ -40,7 +41,7 @@ const DEVICE_KEY = /^[ \t]*(?:net|ethernet|ide|sata|scsi|virtio|nvme|hostpci|pci
 
 /** See VmUseCases.readOva. */
 export async function propose(
-  appliances: Appliances,
+  { appliances, pools }: Pick<Storage, "appliances" | "pools">,
   path: string,
   choice: OvaChoice,
   isUnused: (uuid: string) => Promise<boolean>,
@@ -57,7 +58,8 @@ export async function propose(
     const machine = isLacking ? chipsetOf(def.machine) : def.machine;
     const name = importedName(vm.def.name ?? "", vm.isOwn);
     const located = await Array.fromAsync(vm.disks, (disk) => locate(source, disk, choice));
-    const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, located, name);
+    const directory = vmDirectory(name, SHARED_ROOT, await pools.takenFor(name));
+    const [osdisk = refuse("its VM has no disk"), ...disks] = await disksOf(source, located, directory);
     const found = normaliseVmdef({
       ...def,
       ...{ name, osdisk, disks, machine },
@@ -168,7 +170,7 @@ async function locate(
 async function disksOf(
   source: ImportSource,
   located: readonly ForeignDisk[],
-  name: string,
+  directory: string,
 ): Promise<Partial<Disk>[]> {
   const disks: Partial<Disk>[] = [], cds: Partial<Disk>[] = [];
   const used: DataRange[] = [];
@@ -203,12 +205,10 @@ async function disksOf(
     if (!(common.size <= DISK_MAX_MIB)) refuse(`its disk of ${ceilSize(common.size)} is too large`);
     if (disk.device === DiskDevice.cdrom) {
       const stem = isEnvironmentFile(disk.path ?? "") ? "ovf-env" : "cd";
-      cds.push({ ...common, path: file ? `${IMAGES_ROOT}/${name}/${stem}${cds.length}.iso` : "", size: 0 });
+      cds.push({ ...common, path: file ? `${directory}/${stem}${cds.length}.iso` : "", size: 0 });
     } else {
       if (common.size === 0) refuse(`its descriptor gives no capacity for disk ${file ?? disks.length}`);
-      const path = `${IMAGES_ROOT}/${name}/disk${disks.length}.${
-        disk.path?.endsWith(".raw") ? "raw" : "qcow2"
-      }`;
+      const path = `${directory}/disk${disks.length}.${disk.path?.endsWith(".raw") ? "raw" : "qcow2"}`;
       disks.push({ prov: DiskProvisioning.thin, ...common, path, man: DiskManagement.managed });
     }
   }

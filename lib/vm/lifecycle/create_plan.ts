@@ -4,7 +4,13 @@ import { isOtherArchitecture } from "../../model/architecture.ts";
 import { forArchitecture } from "../../model/definition/for_architecture.ts";
 import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
-import type { DefinitionPermissions, VmCreateOptions, Vmdef } from "../../model/vm.ts";
+import {
+  type DefinitionPermissions,
+  isProvisioned,
+  namedDisks,
+  type VmCreateOptions,
+  type Vmdef,
+} from "../../model/vm.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
@@ -26,10 +32,11 @@ import { type CreateSourceOptions, openCreateSource, type SourcePlan } from "./c
 import { claimResources, collectInto, type Plan, type PlanMode, refusedPlan, warningsAbout } from "./plan.ts";
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { withIsolation } from "../../domain_xml/isolation.ts";
+import { isInNamesakePool } from "../../model/definition/free_paths.ts";
 
 /** Dependencies of {@link planCreate}. */
 export interface CreatePlanOptions extends CreateSourceOptions, DiskIdentityOptions {
-  readonly storage: CreateSourceOptions["storage"] & Pick<Storage, "disks" | "paths">;
+  readonly storage: CreateSourceOptions["storage"] & Pick<Storage, "disks" | "paths" | "pools">;
   readonly registry: Registry;
   readonly associations: VmAssociations;
   readonly checker: DefinitionChecker;
@@ -105,7 +112,11 @@ export async function planCreate(
     isConfirmed: !mode.isDryRun,
   });
   warnings.push(...checked.warnings, ...source.warnings?.(uuid, vmdef) ?? []);
-  const obstacles = [...identified.obstacles, ...checked.obstacles];
+  const obstacles = [
+    ...identified.obstacles,
+    ...checked.obstacles,
+    ...misplacedDisks(request, checked.warnings),
+  ];
   if (obstacles.length === 0) obstacles.push(...await architectureObstacles(storage, vmdef, arch));
   if (obstacles.length > 0) return refusedPlan(what, obstacles, warnings);
 
@@ -150,6 +161,19 @@ export async function planCreate(
   const effects = await o.associations.effectsOf({ uuid, before: undefined, after: def });
   const startFailures = request.starts ? await o.startCheck.afterChange(uuid, sourced.xml) : [];
   return { what, steps, obstacles: [], warnings, effects, startFailures };
+}
+
+/** The generated paths that lead into a pool with the VM's name. `createRenumbering` then replaces them. */
+function misplacedDisks(
+  { vmdef, renumber = [] }: CreateRequest,
+  warnings: readonly FieldIssue[],
+): readonly DefinitionObstacle[] {
+  const generated = namedDisks(vmdef).filter(([, disk]) =>
+    isProvisioned(disk) && renumber.includes(disk.path)
+  )
+    .map(([name]) => `${name}.path`);
+  return warnings.filter((warning) => generated.includes(warning.field) && isInNamesakePool(warning))
+    .map((warning) => ({ ...warning, code: "conflict" }));
 }
 
 /** A system for another architecture would be defined and started without an error, and never boot. */

@@ -127,7 +127,7 @@ export class Creations {
         throw error;
       });
     return await (await import("../foreign/proposal.ts")).propose(
-      this.#o.storage.appliances,
+      this.#o.storage,
       path,
       choice,
       isUnused,

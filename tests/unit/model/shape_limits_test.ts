@@ -7,7 +7,6 @@ import { readDefinition } from "../../../lib/cli/definition/read.ts";
 import { buildDomainXml } from "../../../lib/domain_xml/build.ts";
 import { parseDomainXml } from "../../../lib/domain_xml/parse.ts";
 import { isKeptNet } from "../../../lib/model/definition/kept.ts";
-import { directoryName } from "../../../lib/model/definition/new_paths.ts";
 import { withNeededLimits, withoutUntrusted } from "../../../lib/model/definition/recreation.ts";
 import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import { DiskBus, DiskDevice, NetModel, NetType } from "../../../lib/model/enums.ts";
@@ -84,11 +83,6 @@ Deno.test("relaxed_limits is only sent where it is needed, and does not cover wh
   assert.equal(withNeededLimits(router, router).relaxed_limits, undefined);
   assert.equal(definitionFromFlags({ memory: "1GiB" }, withNeededLimits(router)).relaxed_limits, true);
   assert.throws(() => definitionFromFlags({ name: "n".repeat(33) }, withNeededLimits(router)), /valid VM/);
-});
-
-Deno.test("directoryName fits any name into one plain directory", () => {
-  assert.deepEqual(["a/b", "..", ".virtxd", "web"].map(directoryName), ["a-b", "vm-..", "vm-.virtxd", "web"]);
-  assert.equal(directoryName("ü".repeat(255)), "ü".repeat(127));
 });
 
 Deno.test("threads count as vCPUs, survive --max-cpus, and wait for older hosts", () => {

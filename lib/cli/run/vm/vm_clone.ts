@@ -13,6 +13,7 @@ import type { Input } from "../../core/input.ts";
 import { cloneDefinition } from "../../definition/copy.ts";
 import { definitionFromFlags } from "../../definition/flags.ts";
 import { sanitize } from "../../output/sanitize.ts";
+import { poolsIfKnown } from "../../../client/pools.ts";
 
 /** `vm clone`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -37,7 +38,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const pool = wanted === undefined ? undefined : await pathOfPool(wanted, cluster, "--pool");
   const { def: trusted, notes } = withoutUntrusted(kept);
   for (const note of notes) context.err.line(sanitize(`${def.name}: ${note}`));
-  const copy = cloneDefinition(trusted, input.required("name"), pool);
+  const pools = (await poolsIfKnown(cluster, undefined, host)).map(({ name }) => name);
+  const copy = cloneDefinition(trusted, input.required("name"), pool, pools);
   const clone = definitionFromFlags(flags, copy, withOwnIdentity(def, def.name));
   const vmdef = withRemovedSettings(clone, def);
   return await createVm({ vmdef, host, clone_of: uuid, snapshot }, { context, cluster, input });

@@ -7,12 +7,12 @@ import { changeEach } from "../../changes/bulk.ts";
 import { allWarnings, warningOf } from "../../changes/change.ts";
 import { namedDisk } from "../../../model/definition/disk_names.ts";
 import { allDisks } from "../../../model/vm.ts";
-import { pathOfPool } from "../../changes/disk_pools.ts";
+import { poolFinder } from "../../changes/disk_pools.ts";
 import { dryRun, updating, withFreePaths } from "../../changes/update.ts";
 import type { Context } from "../../core/command.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
-import { fileName } from "../../../model/definition/new_paths.ts";
+import { asTaken, fileName } from "../../../model/definition/new_paths.ts";
 import { pathInPool, withMovedDisk } from "../../definition/moved_disk.ts";
 import { isValidVolume, isVolume } from "../../../model/storage/volume.ts";
 
@@ -24,9 +24,15 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const disk = namedDisk(input.required("disk"), allDisks(read.def), read.def.name);
   const to = input.required("to");
   const isPath = /\.(qcow2|raw)$/.test(to) || networkAddress(to).name !== "" || isValidVolume(to);
-  const pool = isPath ? undefined : await pathOfPool(to, cluster, "Cannot move the disk");
-  const moved = (taken?: ReadonlySet<string>): Vmdef =>
-    withMovedDisk(read.def, disk, pool === undefined ? to : pathInPool(read.def, disk, pool, taken));
+  const pools = isPath ? [] : (await cluster.storage()).items;
+  const pool = isPath ? undefined : poolFinder(pools, "Cannot move the disk")(to);
+  const mountPoints = pools.map(({ name }) => asTaken(name));
+  const moved = (taken: Iterable<string> = []): Vmdef =>
+    withMovedDisk(
+      read.def,
+      disk,
+      pool === undefined ? to : pathInPool(read.def, disk, pool, [...mountPoints, ...taken]),
+    );
   // Volumes that were detached, or that a restore has left, keep their names.
   const def = pool !== undefined && isVolume(pool)
     ? await withFreePaths({ cluster, input, vm, read }, (taken) => Promise.resolve(moved(taken)))

@@ -96,7 +96,7 @@ async function onOlderHost(
   const { host, chosen, isOld } = await hostFor(whole.vmdef, backup, cluster, input);
   const { vmdef, notes } = await fittedToHost(whole, async (vmdef) => {
     const verdict = cluster.verdictOn(requestFor("POST /vms", { body: { vmdef, host } }));
-    return (await ifAnswered(verdict))?.obstacles ?? [];
+    return await ifAnswered(verdict);
   });
   const lack = "its host is not upgraded, so it gets a new UUID, no TPM state, and no checksums are compared";
   showNotes(context, { disks: [], notes: isOld ? [...notes, lack] : notes });

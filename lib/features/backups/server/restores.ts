@@ -36,6 +36,7 @@ import { type DiskStream, STREAMS_CAPABILITY } from "../../../model/disk_stream.
 import type { LiveRestores } from "./live_restores.ts";
 import type { CheckedChange, Workflow } from "../../../vm/interfaces/workflow.ts";
 import { ISOLATION_CAPABILITY } from "../../../model/cluster/capabilities.ts";
+import type { Pools } from "../../../storage/pools.ts";
 
 interface RestoreRequest {
   /** The name of the backup. */
@@ -58,7 +59,10 @@ export interface RestoreVerdict extends DefinitionVerdict {
 
 export interface RestoresOptions {
   readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "workflows">;
-  readonly service: Pick<LazyBackups, "backups"> & { liveRestores(): Promise<Pick<LiveRestores, "plan">> };
+  readonly service: Pick<LazyBackups, "backups"> & {
+    readonly pools: Pick<Pools, "takenFor">;
+    liveRestores(): Promise<Pick<LiveRestores, "plan">>;
+  };
   readonly owners?: Pick<VmOwners, "of" | "tagsFor"> | undefined;
   /** @throws VirtxError conflict: a host lacks the capability */
   readonly requireEverywhere?: (capability: string, what: string) => void;
@@ -202,7 +206,8 @@ export class Restores {
     const source = await this.source(uuid, request.backup);
     requireOriginalOff(source, request);
     const mark = request.plan?.slice(0, 4) ?? newFileMark();
-    const plan = planInPlace(def, source, request, mark);
+    const taken = await this.#o.service.pools.takenFor(def.name, request.pool);
+    const plan = planInPlace(def, source, { ...request, taken }, mark);
     const before = definitionTag(def);
     const isOff = OFF.includes(runinfo.runstate);
     if (request.live && !isOff && !request.restart) {
@@ -245,7 +250,7 @@ export class Restores {
     const whole = validPlan(source, request);
     const plan = await fittedToHost(
       request.isolated ? await withoutMissingNetworks(whole, verdictOn) : whole,
-      async (vmdef) => (await verdictOn(vmdef)).obstacles,
+      verdictOn,
     );
     const token = tokenOf("0000", plan.vmdef, name === undefined ? vm : "");
     const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };

@@ -62,6 +62,10 @@ export class BackupService implements LazyBackups {
     return this.#o.backupServices;
   }
 
+  get pools(): Pick<Storage["pools"], "takenFor"> {
+    return this.#o.storage.pools;
+  }
+
   /** The options with the store. */
   readonly parts = once(async () => {
     this.#store = await this.#o.storage.backups();

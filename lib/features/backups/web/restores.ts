@@ -76,7 +76,7 @@ export function restoringAsNew(
       const { host = "", name, start } = choice;
       const plan = await fittedToHost(
         planNewVm(await sourceOf(backup), choice),
-        async (vmdef) => (await advise({ vmdef, host }, signal)).verdict.obstacles,
+        async (vmdef) => (await advise({ vmdef, host }, signal)).verdict,
       );
       const creation = { vmdef: plan.vmdef, host, ...name === undefined && backup.includes && { uuid } };
       return await previewOf(plan, backup, creating(() => creation, start), signal);

@@ -60,9 +60,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     described,
     input.strings("disk"),
     async (vmdef) => {
-      const { obstacles, warnings } = await cluster.verdictOn(requestOf(vmdef));
-      hostWarnings = warnings.filter(({ field }) => field === HOST_FIELD).map(({ message }) => message);
-      return obstacles;
+      const verdict = await cluster.verdictOn(requestOf(vmdef));
+      hostWarnings = verdict.warnings.filter(({ field }) => field === HOST_FIELD).map(({ message }) =>
+        message
+      );
+      return verdict;
     },
   );
   const vmdef = await withOwnKey(numbered, context, input);

@@ -126,10 +126,12 @@ Deno.test("new disks are given paths that nobody has: neither the definition nor
   const text = "name: a\nmemory: 1GiB\ndisks: [size: 1GiB, /vms/ds/a/disk1.qcow2, size: 2GiB, size: 3GiB]";
   const { osdisk, disks } = await yaml(text, { taken: ["/vms/ds/a/disk2.qcow2"] });
   assert.deepEqual([osdisk, ...disks].map(({ path }) => path.at(-7)), ["0", "1", "3", "4"]);
-  for (const name of ["a/b", "..", "ci"]) {
-    assert.deepEqual(await problems(`name: ${name}\nmemory: 1GiB\ndisks: [size: 1GiB]`), [
-      `disks[0]: must have a path: none can be made from the VM's name "${name}"`,
-    ]);
+  assert.deepEqual(await problems("name: a/b\nmemory: 1GiB\ndisks: [size: 1GiB]"), [
+    `disks[0]: must have a path: none can be made from the VM's name "a/b"`,
+  ]);
+  for (const name of ["..", "ci"]) {
+    const { osdisk } = await yaml(`name: ${name}\nmemory: 1GiB\ndisks: [size: 1GiB]`);
+    assert.equal(osdisk.path, `/vms/ds/vm-${name}/disk0.qcow2`);
   }
 });
 

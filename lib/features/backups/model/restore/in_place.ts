@@ -4,12 +4,7 @@ import { disksCalled, namedDisk } from "../../../../model/definition/disk_names.
 import type { BackupDisk } from "../../../../model/api.gen.ts";
 import { stemOf } from "../../../../model/definition/identity.ts";
 import { withNeededLimits } from "../../../../model/definition/recreation.ts";
-import {
-  directoryIn,
-  directoryName,
-  fileName,
-  provisioningAt,
-} from "../../../../model/definition/new_paths.ts";
+import { fileName, provisioningAt, vmDirectory } from "../../../../model/definition/new_paths.ts";
 import { type DiskPairing, pairDisks } from "../../../../model/definition/saved_disks.ts";
 import { withRemovedSettings } from "../../../../model/definition/settings.ts";
 import { withNics } from "../../../../model/definition/without_nics.ts";
@@ -51,6 +46,8 @@ export const NO_DISK = "none";
 
 export interface InPlaceChoice extends DiskChoice {
   readonly pairs?: readonly StatedPair[] | undefined;
+  /** The pools that the VM's directory must not be; see `Pools.takenFor`. */
+  readonly taken?: ReadonlySet<string> | undefined;
 }
 
 /** Four hex digits that set a restore's files apart. Browsers have no randomUUID without TLS. */
@@ -85,7 +82,7 @@ export function planInPlace(
     }
     // The pool of a volume that the VM has lost may be gone, too.
     const pool = choice.pool ?? (!replaced && isVolume(like) ? SHARED_ROOT : undefined);
-    const path = restoredPath(like, { vmName: directoryName(def.name), pool, mark, number }, disks);
+    const path = restoredPath(like, { ...choice, vmName: def.name, pool, mark, number }, disks);
     const copy = { ...restoredDisk(disk, backup, saved), path, prov: provisioningAt(path) };
     if (replaced) disks[present.indexOf(replaced)] = { ...copy, id: replaced.id, source: replaced.path };
     else disks.push(copy);
@@ -251,18 +248,18 @@ function misleadingNames(
 /** Beside the old file, or in the VM's directory of a pool. */
 function restoredPath(
   old: string,
-  { vmName, pool, mark, number }: {
+  { vmName, pool, mark, number, taken }: Pick<InPlaceChoice, "taken"> & {
     readonly vmName: string;
     readonly pool: string | undefined;
     readonly mark: string;
     /** The position in the backup. */
     readonly number: number;
   },
-  taken: readonly Disk[],
+  others: readonly Disk[],
 ): string {
   const directory = pool === undefined && supports(old, "copy")
     ? old.replace(/\/[^/]*$/, "")
-    : directoryIn(pool ?? SHARED_ROOT, vmName);
+    : vmDirectory(vmName, pool, taken);
   const stem = isVolume(directory) ? vmName.slice(0, LVM_STEM_MAX) : vmName;
   const volume = volumeName(stem, Number(/disk(\d+)(\.\w+)?$/.exec(old)?.[1] ?? number));
   // Two disks with one file name may end up in one directory.
@@ -271,6 +268,6 @@ function restoredPath(
     const path = inNetworkPool(directory) || isVolume(directory)
       ? `${pool ?? directory}/${volume.replace(/(?=disk\d+$)/, `${infix}.`)}`
       : `${directory}/${stemOf(old)}.${infix}.${old.endsWith(".raw") ? "raw" : "qcow2"}`;
-    if (taken.every((disk) => disk.path !== path)) return path;
+    if (others.every((disk) => disk.path !== path)) return path;
   }
 }

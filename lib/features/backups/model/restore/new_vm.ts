@@ -2,7 +2,6 @@
 /** Plans a restore that creates a VM: a deleted one again, or a copy. */
 import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
 import { isKeptNet } from "../../../../model/definition/kept.ts";
-import { directoryName } from "../../../../model/definition/new_paths.ts";
 import { withNeededLimits, withoutMedia, withoutUntrusted } from "../../../../model/definition/recreation.ts";
 import {
   copyNotes,
@@ -11,9 +10,15 @@ import {
   withOwnIdentity,
 } from "../../../../model/definition/second_vm.ts";
 import { withNics } from "../../../../model/definition/without_nics.ts";
-import type { FieldIssue } from "../../../../model/error.ts";
 import { judgeBackup } from "../../../../model/storage/backup_verdict.ts";
-import { type CustomField, isWritten, namedDisks, type Net, type Vmdef } from "../../../../model/vm.ts";
+import {
+  type CustomField,
+  type DefinitionVerdict,
+  isWritten,
+  namedDisks,
+  type Net,
+  type Vmdef,
+} from "../../../../model/vm.ts";
 import {
   type DiskChoice,
   disksOfThen,
@@ -50,8 +55,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     : withOwnIdentity(inherited(vmdef, "copy"), name);
   // In the VM's older files, a path must not come to mean another of its disks.
   const formerPaths = name === undefined ? disksOfThen(backup).map(({ path }) => path) : [];
-  const directory = name ?? directoryName(vmdef.name);
-  const placed = withNewFiles(own, disks, choice.pool, directory, formerPaths);
+  const placed = withNewFiles(own, disks, choice.pool, formerPaths);
   // Here, the paths of another cluster's CDs and shared disks may be anybody's data.
   const foreign = backup.pulled
     ? disks.filter((disk) => disk.path && !disk.backup).map(({ path }) => path)
@@ -84,14 +88,14 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
 /**
  * Adapts a plan to its host: leaves out the CDs and shared disks that it cannot attach, since a backup has
  * only their paths, and renumbers the new files whose paths are taken.
- * @param obstaclesTo makes a dry run of the create
+ * @param check makes a dry run of the create
  */
 export async function fittedToHost(
   { vmdef, notes, formerPaths }: RestorePlan,
-  obstaclesTo: (vmdef: Vmdef) => Promise<readonly FieldIssue[]>,
+  check: (vmdef: Vmdef) => Promise<Pick<DefinitionVerdict, "obstacles" | "warnings"> | undefined>,
 ): Promise<RestorePlan> {
   const media = namedDisks(vmdef).filter(([, { path, backup }]) => path !== "" && !backup);
-  const obstacles = media.length === 0 ? [] : await obstaclesTo(vmdef);
+  const obstacles = media.length === 0 ? [] : (await check(vmdef))?.obstacles ?? [];
   const missing = media.flatMap(([name, { path }]) => {
     const obstacle = obstacles.find(({ field }) => field === `${name}.path`);
     return obstacle ? { path, why: obstacle.message } : [];
@@ -100,7 +104,7 @@ export async function fittedToHost(
     vmdef: await withFreeNumbers(
       withoutMedia(vmdef, missing.map(({ path }) => path)),
       [],
-      obstaclesTo,
+      check,
       formerPaths,
     ),
     notes: [...notes, ...missing.map(({ path, why }) => `${quoteIfNeeded(path)} is left out: ${why}`)],

@@ -6,7 +6,7 @@ import { isOfFiles, namedPool } from "../../../../client/pools.ts";
 import type { PoolItem } from "../../../../client/storage.ts";
 import type { DefinitionVerdict, OvaImportOptions } from "../../../../model/api.gen.ts";
 import { withFreeNumbers } from "../../../../model/definition/free_paths.ts";
-import { directoryIn, newPath, provisioningAt } from "../../../../model/definition/new_paths.ts";
+import { asTaken, newPath, provisioningAt, vmDirectory } from "../../../../model/definition/new_paths.ts";
 import { START_FIELDS } from "../../../../model/definition/start_order.ts";
 import { newNameProblem } from "../../../../model/definition/validate.ts";
 import { DiskDevice } from "../../../../model/enums.ts";
@@ -71,7 +71,7 @@ export async function planCreation(destination: Destination, input: CreationInpu
     if (pool) return pool;
     throw new VirtxError("no_such_pool", msg`there is no pool ${name}; see [virtx storage list]`);
   });
-  const wanted = inPools(withSettings(defined.vmdef, entry), pools);
+  const wanted = inPools(withSettings(defined.vmdef, entry), pools, known);
   if (entry.live && files.isDownload) {
     throw new VirtxError("invalid", "live needs a mount for each of its datastores");
   }
@@ -98,7 +98,7 @@ export async function planCreation(destination: Destination, input: CreationInpu
       () => destination.api.call("POST /ova/import?dry_run=true", { body }),
     );
   };
-  const vmdef = await withFreeNumbers(wanted, [], async (vmdef) => (await verdictOn(vmdef)).obstacles);
+  const vmdef = await withFreeNumbers(wanted, [], verdictOn);
   // Unless the plan asks for a live copy, the disks are copied first where that cannot work or may not.
   const first = await verdictOn(vmdef);
   const notLive = [...first.obstacles, ...first.warnings].filter(({ field }) =>
@@ -168,13 +168,13 @@ function definitionOf(
   );
 }
 
-function inPools(vmdef: Vmdef, pools: readonly PoolItem[]): Vmdef {
-  const taken = new Set<string>();
+function inPools(vmdef: Vmdef, pools: readonly PoolItem[], known: readonly PoolItem[]): Vmdef {
+  const taken = new Set(known.map(({ name }) => asTaken(name)));
   const [osdisk = vmdef.osdisk, ...disks] = allDisks(vmdef).map((disk, at) => {
     const pool = pools[at];
     if (!pool || disk.device === DiskDevice.cdrom) return disk;
     const path = isOfFiles(pool)
-      ? `${directoryIn(pool.name, vmdef.name)}/${basename(disk.path)}`
+      ? `${vmDirectory(vmdef.name, pool.name, taken)}/${basename(disk.path)}`
       : newPath(disk, vmdef.name, taken, pool.name) ?? disk.path;
     taken.add(path);
     return { ...disk, path, prov: provisioningAt(path, disk.prov) };

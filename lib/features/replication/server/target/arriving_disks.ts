@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The disks that a replica gets as a VM of this cluster. */
-import { directoryIn, directoryName, fileName, newPath } from "../../../../model/definition/new_paths.ts";
+import {
+  fileName,
+  newPath,
+  parentOf,
+  poolRoot,
+  vmDirectory,
+} from "../../../../model/definition/new_paths.ts";
 import { validateDisk } from "../../../../model/definition/validate_disk.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import { errorMessage, ignoring, VirtxError } from "../../../../model/error.ts";
@@ -35,12 +41,14 @@ export async function choosePaths(
   { disks }: Point,
   departure: Departure | undefined,
 ): Promise<Record<string, string>> {
-  const directory = isRenamed ? name : directoryName(name);
+  const { pools } = site.storage;
   const paths = new Map<string, string>();
   const tried = new Set<string>();
   const take = async ({ key, pool }: ReplicaDisk, path: string | undefined): Promise<void> => {
     if (path === undefined || paths.has(key) || tried.has(path) || poolOf(site, path) !== pool) return;
     tried.add(path);
+    // Another host may have a pool there.
+    if (parentOf(path) !== pool && await pools.isMountPoint(parentOf(path))) return;
     if (isValidPath(path) && await isFree(site, vm, path)) paths.set(key, path);
   };
   const ifPlain = (path: string, pool: string): string | undefined => isPlain(path, pool) ? path : undefined;
@@ -50,11 +58,18 @@ export async function choosePaths(
   }
   for (const disk of isRenamed ? [] : disks) await take(disk, ifPlain(disk.path, disk.pool));
   for (const disk of disks) {
-    await take(disk, ifPlain(`${directoryIn(disk.pool, directory)}/${fileName(disk.path)}`, disk.pool));
+    const directory = vmDirectory(name, disk.pool, await pools.takenFor(name, disk.pool));
+    await take(disk, ifPlain(`${directory}/${fileName(disk.path)}`, disk.pool));
   }
   for (const { key, pool } of disks) {
+    const mountPoints = await pools.takenFor(name, pool);
     while (!paths.has(key)) {
-      const path = newPath({ size: 1 }, directory, tried, pool);
+      const path = newPath(
+        { size: 1 },
+        isRenamed ? name : name.replaceAll("/", "-"),
+        tried.union(mountPoints),
+        pool,
+      );
       if (path === undefined) {
         throw new VirtxError("conflict", `no directory can be called "${name}"; use --name`);
       }
@@ -79,7 +94,7 @@ export function inFormerPools<Wanted extends { readonly key: string; readonly po
 
 /** A remote must not place a file in a hidden directory, or create the mount point of one of its pools. */
 function isPlain(path: string, pool: string): boolean {
-  const root = directoryIn(pool, "");
+  const root = `${poolRoot(pool)}/`;
   return path.startsWith(root) && /^([^./][^/]*\/)?[^./][^/]*$/.test(path.slice(root.length)) &&
     !isBelow(path, VARIABLES_ROOT);
 }
