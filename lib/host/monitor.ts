@@ -210,6 +210,11 @@ export class HostMonitor implements AsyncDisposable {
     return this.#here.host.uuid;
   }
 
+  /** The clock of one CPU. 0 if it is unknown. */
+  get mhz(): number {
+    return this.#here.host.capacity.mhz;
+  }
+
   /**
    * Since when libvirt has been away and the inventory outdated, in UTC milliseconds, or undefined if libvirt
    * is there.

@@ -64,23 +64,26 @@ Deno.test("a VM gets the pool that was asked for, whatever it is called", async 
   await t.step("apply", async () => {
     const file = "kind: vm\\nname: nas\\nmemory: 64MiB\\ncpus: {model: maximum}\\ndisks: [{size: 1MiB}]\\n";
     const apply = `printf '${file}' | virtx apply -`;
-    assert.match(await desk.must(`${apply} --dry-run`), /\/vms\/ds\/vm-nas\/disk0.qcow2/);
+    const [planned] = (await desk.sh(`${apply} --dry-run`)).stdout.match(/\/vms\/ds\/vm-nas\/disk\d.qcow2/) ??
+      [];
     await desk.must(`${apply} --yes && ${apply} --yes`);
-    assert.deepEqual(await pathsOf("nas"), inDefaultPool("nas", 0));
+    assert.deepEqual(await pathsOf("nas"), [planned]);
     await remove("nas");
   });
 
   await t.step("imports", async () => {
-    const conf = "name: nas\\nmemory: 64\\nvirtio0: local-lvm:vm-100-disk-0,size=1M\\n";
+    const conf =
+      "name: nas\\nmemory: 64\\nvirtio0: local-lvm:vm-100-disk-0\\nvirtio1: local-lvm:vm-100-disk-1,ro=1\\n";
     await sites.hosts.host(1).exec([
       "sh",
       "-c",
-      `mkdir /vms/ds/pve && cd /vms/ds/pve && printf '${conf}' > 100.conf && truncate -s 1M vm-100-disk-0.raw`,
+      `mkdir /vms/ds/pve && cd /vms/ds/pve && printf '${conf}' > 100.conf && truncate -s 1M vm-100-disk-0.raw vm-100-disk-1.raw`,
     ]);
     for (const name of ["nas", "gone", "ci"]) {
       await desk.must(`virtx vm import-ova /vms/ds/pve/100.conf --cpu-model maximum --name ${name}`);
-      assert.deepEqual(await pathsOf(name), inDefaultPool(name, 0));
+      assert.deepEqual(await pathsOf(name), inDefaultPool(name, 0, 1));
     }
+    await desk.must("virtx vm start nas --check && virtx vm start nas");
   });
 
   await t.step("a replica", async () => {

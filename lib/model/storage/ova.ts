@@ -97,6 +97,8 @@ export interface OvaChoice {
   readonly trust?: boolean | undefined;
   /** Only then does `trust` cover its domain XML and TPM state. */
   readonly isAdmin?: boolean | undefined;
+  /** Whether the token has a scope, and so cannot give a VM the reserved fields. */
+  readonly isScoped?: boolean | undefined;
   /** The directories below /vms/ds of VMware's datastores or Proxmox's storages, by name. */
   readonly datastores?: Readonly<Record<string, string>> | undefined;
 }

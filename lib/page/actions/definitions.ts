@@ -130,7 +130,9 @@ export function creating(
       const told: string[] = [];
       const { obstacles, warnings } =
         (await advise(await describe((text) => told.push(text)), signal)).verdict;
-      if (obstacles.length > 0) throw new ApiError(obstacles.map(({ message }) => message).join("; "));
+      if (obstacles.length > 0) {
+        throw new ApiError([...obstacles.map(({ message }) => message), ...told].join("; "));
+      }
       return [...told, ...warnings.map(({ message }) => message)];
     },
     async send(begun) {

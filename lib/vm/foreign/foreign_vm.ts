@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { DiskDevice, NetModel } from "../../model/enums.ts";
+import { DiskBus, DiskDevice, NetModel } from "../../model/enums.ts";
 import { type MessageLike } from "../../model/message.ts";
 import type { Loose } from "../../model/definition/normalise.ts";
 import type { ImportedNic, OvfEnvironment } from "../../model/storage/ova.ts";
@@ -7,6 +7,7 @@ import type { Disk, Vmdef } from "../../model/vm.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import type { NicNaming } from "./nic_names.ts";
 import type { SourceFacts } from "./source_facts.ts";
+import { IDE_DRIVES_MAX } from "../../model/limits.ts";
 
 /** What each reader makes of another product's description of a VM. */
 export interface ForeignVm {
@@ -63,26 +64,56 @@ export function guestSystem(description: string): Vmdef["os"] {
   return /(?<!dar)win|longhorn/i.test(description) ? "windows" : undefined;
 }
 
+/** See SourceFacts.isOtherSystem. */
+export function isOtherSystem(description: string): boolean {
+  return /bsd|solaris|darwin|mac ?os|netware|os\/?2|\bdos\b/i.test(description);
+}
+
+/**
+ * Keeps drives on IDE, since their guest may have no other driver. They move to SATA with UEFI, which gets
+ * the chipset q35, and if the controller has no room. CDs only stay beside disks.
+ * @param drives with the bus that they had
+ */
+export function withUsableIde(drives: readonly ForeignDisk[], isUefi: boolean): readonly ForeignDisk[] {
+  const onIde = drives.filter(({ bus }) => bus === DiskBus.ide);
+  const disks = onIde.filter(({ device }) => device !== DiskDevice.cdrom);
+  const staying = isUefi || disks.length === 0
+    ? []
+    : [...new Set([...disks, ...onIde])].slice(0, IDE_DRIVES_MAX);
+  return drives.map((drive) =>
+    onIde.includes(drive) && !staying.includes(drive) ? { ...drive, bus: DiskBus.sata } : drive
+  );
+}
+
 /** VMware's and VirtualBox's names of guest systems say if they are for ARM: arm-ubuntu-64, Debian_arm64. */
 export function guestArch(system: string): string | undefined {
   return /(^|[\s_])arm(-|_|32|64|[A-Z])/.test(system) ? "aarch64" : undefined;
 }
 
+/** The kinds of boot devices that a VM tried before its disks. */
+function beforeDisks(order: readonly string[]): readonly string[] {
+  const diskAt = order.findIndex((kind) => /^(hdd|(hard)?disk)$/i.test(kind));
+  return diskAt < 0 ? order : order.slice(0, diskAt);
+}
+
 /**
- * Names what a VM tried to boot before its disks. A file cannot ask for network boot: anyone on the network
- * could answer.
+ * A file cannot ask for network boot: anyone on the network could answer.
  * @param order the kinds of its boot devices
  */
-export function bootLosses(order: readonly string[], disks: readonly ForeignDisk[]): string[] {
-  const diskAt = order.findIndex((kind) => /^(hdd|(hard)?disk)$/i.test(kind));
-  const earlier = diskAt < 0 ? order : order.slice(0, diskAt);
+export function bootLosses(order: readonly string[]): string[] {
+  return beforeDisks(order).some((kind) => /^(ether)?net/i.test(kind))
+    ? ["booting from the network first; --network-boot first keeps it"]
+    : [];
+}
+
+/** The boot order of a VM that tried its CDs before its disks. @param order see {@link bootLosses} */
+export function cdBootOrder(
+  order: readonly string[],
+  disks: readonly ForeignDisk[],
+): Pick<Vmdef, "boot_order"> {
   const hasCd = disks.some(({ device }) => device === DiskDevice.cdrom);
-  return [
-    ...earlier.some((kind) => /^(ether)?net/i.test(kind))
-      ? ["booting from the network first; --network-boot first keeps it"]
-      : [],
-    ...hasCd && earlier.some((kind) => /^(cd|dvd)/i.test(kind)) ? ["booting from its CD first"] : [],
-  ];
+  const isFirst = hasCd && beforeDisks(order).some((kind) => /^(cd|dvd)/i.test(kind));
+  return isFirst ? { boot_order: ["cdrom0", "disk0"] } : {};
 }
 
 /** A model that virtxd lacks becomes an Intel NIC of its time, for which guests have a driver. */

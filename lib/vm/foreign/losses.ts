@@ -2,7 +2,7 @@
 /** Puts into words what a VM loses by its import, whichever source it comes from. */
 import { basename } from "node:path/posix";
 import { DiskBus, enumName } from "../../model/enums.ts";
-import type { MessageLike } from "../../model/message.ts";
+import { type MessageLike, msg } from "../../model/message.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import { listed } from "../../std/listed.ts";
@@ -34,6 +34,11 @@ export function lossesOf({ dropped, facts = {} }: Pick<ForeignVm, "dropped" | "f
   ];
 }
 
+/** The same as warnings, for a VM that cannot be proposed. */
+export function lossWarnings(vm: Pick<ForeignVm, "dropped" | "facts">): string[] {
+  return lossesOf(vm).map((what) => msg`not imported: ${what}`.text);
+}
+
 export function deviceText({ key, kind, name, id, address }: HostDevice): string {
   const details = [name, id, address].filter(Boolean).join(", ");
   return `${DEVICE_KINDS[kind]} ${key}${details && ` (${details})`}`;
@@ -56,9 +61,16 @@ export function skipBackupWarnings(disks: readonly ForeignDisk[]): string[] {
   );
 }
 
+/** Names the disks that are treated as shared from now on. */
+export function readOnlyWarnings(disks: readonly ForeignDisk[]): string[] {
+  return disks.filter(({ readonly }) => readonly).map(({ file = "" }) =>
+    `disk "${basename(file)}" stays read-only, so backups leave it out, and it outlives the VM`
+  );
+}
+
 /** A guest often loads only the driver of the controller that it was installed on. */
 export function bootControllerWarnings(
-  { formerBootController }: SourceFacts = {},
+  { formerBootController, isOtherSystem }: SourceFacts = {},
   { os, osdisk: { bus } }: Pick<Vmdef, "os" | "osdisk">,
 ): string[] {
   if (!formerBootController) return [];
@@ -71,6 +83,11 @@ export function bootControllerWarnings(
       ? 'run "sc.exe config storahci start= boot" in it (msahci before Windows 8)'
       : "install its driver, and boot it once with a spare disk on such a controller";
     return [`${change}. Before the shutdown, ${preparation}, or it may stop with INACCESSIBLE_BOOT_DEVICE`];
+  }
+  if (isOtherSystem) {
+    return [
+      `${change}. Before the shutdown, make sure that the guest has that driver, and mounts its disks by label`,
+    ];
   }
   return [
     `${change}. Before the shutdown, put ${

@@ -14,13 +14,16 @@ import { refuse } from "../../storage/formats/slice.ts";
 import {
   bootLosses,
   byAddress,
+  cdBootOrder,
   count,
   type ForeignDisk,
   type ForeignVm,
   guestArch,
   guestSystem,
+  isOtherSystem,
   nic,
   topology,
+  withUsableIde,
 } from "./foreign_vm.ts";
 import { type NicNaming, virtualBoxNaming, vmwareNaming } from "./nic_names.ts";
 import { all, type Node, type OvfElement, ovfTree, text, unreadIn, valueOf } from "./ovf_tree.ts";
@@ -38,6 +41,10 @@ import {
 import { biosUuid } from "./vmware_ids.ts";
 import { joined, mention, type MessageLike, msg } from "../../model/message.ts";
 import { coded } from "../../model/message_codes.ts";
+import { given } from "../../std/given.ts";
+import { positiveNumber, withThreads } from "./vmware_settings.ts";
+import { readOvfSettings, textAs } from "./ovf_settings.ts";
+import { VLAN_MAX } from "../../model/limits.ts";
 
 /** CIM's resource types. */
 const CPU = 3, MEMORY = 4, ETHERNET = 10, FLOPPY = 14, CDS = [15, 16], DISKS = [17, 31];
@@ -70,12 +77,20 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
   const iso = /\biso\b/i.test(valueOf(hardware, "transport"));
   const own = text(system, "VirtxdDefinition");
   const drives = inBootOrder(system, items);
-  const disks = disksOf(envelope, drives, size, dropped);
+  const busOf = (drive: Node): DiskBus | undefined =>
+    busOn(items.find((item) => idOf(item) === text(drive, "Parent")));
+  const disks = withUsableIde(disksOf(envelope, drives, { size, busOf }, dropped), isUefi && !own);
+  const staysOnIde = disks.find(({ device }) => device !== DiskDevice.cdrom)?.bus === DiskBus.ide;
   const hardwareVersion = Number(/vmx-(\d+)/.exec(text(hardware, "VirtualSystemType"))?.[1]);
   const { nics, naming, types } = nicsOf(ofType(ETHERNET), vbox);
   if (!own) notes.push(...nicModelNotes(nics.map(({ model }, at) => [types[at] ?? "", model])));
   if (/true/i.test(config("disk.EnableUUID") || config("disk.enableUUID"))) dropped.push(DISK_IDS_LOSS);
-  dropped.push(...bootLosses(bootOrderOf(system, vbox), disks));
+  const bootOrder = bootOrderOf(system, vbox);
+  dropped.push(...bootLosses(bootOrder));
+  const vcpus = count(text(cpu, "VirtualQuantity") || "1", "CPU count");
+  const cpus = topology(vcpus, Number(text(cpu, "CoresPerSocket") || defaultCores(hardwareVersion)));
+  const hasWatchdog = items.some(isWatchdog);
+  const settings = readOvfSettings({ configs, cpu, vbox, hasWatchdog, vcpus, coresPerSocket: cpus.cores });
   const vm = {
     uuid: biosUuid(config("uuid"), {
       hardware: hardwareVersion,
@@ -87,12 +102,10 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
     def: {
       name: nameOf(system),
       description: text(system, "Annotation"),
-      cpudef: topology(
-        count(text(cpu, "VirtualQuantity") || "1", "CPU count"),
-        Number(text(cpu, "CoresPerSocket") || defaultCores(hardwareVersion)),
-      ),
+      cpudef: withThreads(cpus, settings.threads),
       memory: {
         total: memory ? amountOf(memory, "memory") : 1_024,
+        ...settings.hardware.hugepage_size && { hp: true },
       },
       firmware: isUefi ? Firmware.uefi : Firmware.bios,
       secure_boot: isUefi && /true/i.test(
@@ -101,6 +114,8 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
       tpm: items.some((item) => text(item, "ResourceSubType") === "vmware.vtpm") ||
         valueOf(all(vbox, "TrustedPlatformModule")[0], "type").startsWith("v"),
       os: guestSystem(guest),
+      ...settings.hardware,
+      ...cdBootOrder(bootOrder, disks),
     },
     disks,
     nics,
@@ -120,6 +135,9 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
   const unread = [...unreadSections(envelope, system), ...items.flatMap(unreadOfItem)];
   const facts: SourceFacts = {
     ...!own && diskFacts(drives, items),
+    ...staysOnIde && { formerBootController: undefined },
+    ...isOtherSystem(guest) && { isOtherSystem: true },
+    ...settings.cpuLimitMHz && { cpuLimitMHz: settings.cpuLimitMHz },
     hostDevices: items.filter(isPciDevice).map(pciDeviceOf),
     keysNotCarried: unreadSettings(unread),
   };
@@ -150,7 +168,18 @@ function formerController(controller: Node): string | undefined {
   if (controller === undefined || typeOf(controller) === OTHER_STORAGE && /ahci|sata|^$/i.test(model)) {
     return undefined;
   }
+  if (busOn(controller) === DiskBus.virtioScsi) return undefined;
   return typeOf(controller) === IDE ? "IDE" : controllerName(model);
+}
+
+/** Undefined unless QEMU has the same controller, and it is not SATA. */
+function busOn(controller: Node): DiskBus | undefined {
+  if (typeOf(controller) === IDE) return DiskBus.ide;
+  return /^virtio-?scsi$/i.test(text(controller, "ResourceSubType")) ? DiskBus.virtioScsi : undefined;
+}
+
+function isWatchdog(item: OvfElement): boolean {
+  return text(item, "ResourceSubType") === "vmware.watchdogtimer";
 }
 
 function isPciDevice(item: OvfElement): boolean {
@@ -179,7 +208,7 @@ function isLost(item: OvfElement): boolean {
   const subtype = text(item, "ResourceSubType");
   if (type === FLOPPY) return text(item, "HostResource") !== "";
   const isKnown = [CPU, MEMORY, ETHERNET, ...CDS, ...DISKS, ...REPLACED].includes(type);
-  return isKnown ? subtype.includes("nvdimm") : !/vtpm|vmci/.test(subtype);
+  return isKnown ? subtype.includes("nvdimm") : !/vtpm|vmci/.test(subtype) && !isWatchdog(item);
 }
 
 function unreadOfItem(item: OvfElement): Unread[] {
@@ -333,7 +362,12 @@ function inBootOrder(system: OvfElement, items: readonly OvfElement[]): OvfEleme
   return drives.sort((a, b) => byAddress(boot)(addressOf(a), addressOf(b)));
 }
 
-function disksOf(envelope: Node, drives: readonly Node[], size: string, dropped: string[]): ForeignDisk[] {
+function disksOf(
+  envelope: Node,
+  drives: readonly Node[],
+  { size, busOf }: { readonly size: string; readonly busOf: (drive: Node) => DiskBus | undefined },
+  dropped: string[],
+): ForeignDisk[] {
   const index = (name: string, key: string) =>
     new Map(all(envelope, name).map((one) => [valueOf(one, key), one]));
   const [files, disks, properties] = [index("File", "id"), index("Disk", "diskId"), index("Property", "key")];
@@ -343,25 +377,29 @@ function disksOf(envelope: Node, drives: readonly Node[], size: string, dropped:
   return drives.flatMap((item): ForeignDisk[] => {
     const resource = text(item, "HostResource"), id = resource.replace(/^(ovf:)?\/*(disk|file)\//, "");
     const disk = resource.includes("file/") ? undefined : disks.get(id), ref = valueOf(disk, "fileRef");
+    const kept = given({ bus: busOf(item) });
     if (CDS.includes(typeOf(item))) {
-      if (files.has(ref || id)) return [{ file: hrefOf(ref || id), device: DiskDevice.cdrom }];
+      if (files.has(ref || id)) return [{ file: hrefOf(ref || id), device: DiskDevice.cdrom, ...kept }];
       if (resource) dropped.push(`CD "${resource}"`);
       return [];
     }
     if (!resource) {
-      if (text(item, "VirtualQuantity")) return [{ size: amountOf(item, "disk size") }];
+      if (text(item, "VirtualQuantity")) return [{ size: amountOf(item, "disk size"), ...kept }];
       dropped.push(`disk "${text(item, "ElementName")}", which has neither file nor size`);
       return [];
     }
     if (!disk) {
-      return files.has(id) ? [{ file: hrefOf(id) }] : refuse(`its descriptor lacks the disk "${id}"`);
+      return files.has(id)
+        ? [{ file: hrefOf(id), ...kept }]
+        : refuse(`its descriptor lacks the disk "${id}"`);
     }
     if (valueOf(disk, "parentRef")) refuse(`disk "${id}" only has the changes to another disk`);
     const capacity = valueOf(disk, "capacity").replace(/^\$\{(.+)\}$/, expand) || (ref && "0");
     return [{
       file: ref ? hrefOf(ref) : undefined,
       size: mib(capacity, valueOf(disk, "capacityAllocationUnits") || "byte", `capacity of disk "${id}"`),
-      bus: Object.values(DiskBus).find((bus) => `${bus}` === valueOf(item, "bus")) ?? DiskBus.sata,
+      bus: Object.values(DiskBus).find((bus) => `${bus}` === valueOf(item, "bus")) ?? kept.bus ??
+        DiskBus.sata,
     }];
   });
 }
@@ -387,10 +425,16 @@ function nicsOf(
         types[at] ?? "",
         text(item, "Address") || mac || "",
       ),
+      ...given({ vlan: textAs(item, "PortVID", vlanOf) ?? textAs(item, "DefaultPortVID", vlanOf) }),
       ...isDown && { link: "down" as const },
     };
   });
   return { nics, naming, types };
+}
+
+/** VLAN 1 is the usual name of the untagged network. */
+function vlanOf(text: string): number | undefined {
+  return [positiveNumber(text)].find((id) => id && id > 1 && id <= VLAN_MAX);
 }
 
 function amountOf(item: Node, what: string): number {

@@ -27,12 +27,20 @@ import { refuse } from "../../storage/formats/slice.ts";
 import type { ImportSource } from "../../storage/images/import_source.ts";
 import { findShortDisks, runningSigns } from "./disk_checks.ts";
 import type { ForeignDisk, ForeignVm } from "./foreign_vm.ts";
-import { bootControllerWarnings, lossesOf, settingWarnings, skipBackupWarnings } from "./losses.ts";
+import {
+  bootControllerWarnings,
+  lossesOf,
+  readOnlyWarnings,
+  settingWarnings,
+  skipBackupWarnings,
+} from "./losses.ts";
 import { sourceObstacles } from "./obstacles.ts";
 import { readOvf } from "./ovf.ts";
 import { locateVolume, readProxmoxSource } from "./proxmox_source.ts";
 import { readVmx } from "./vmx.ts";
 import { vmDirectory } from "../../model/definition/new_paths.ts";
+import { DEFAULT_CPU_MODEL, type HostOffer, withHostSettings } from "./host_settings.ts";
+import { isSet, RESERVED_FIELDS } from "../../model/vm_fields.ts";
 
 const DISKS_MAX = 256;
 /** VMware lists absent devices too, and Proxmox repeats the keys in each snapshot. */
@@ -45,7 +53,7 @@ export async function propose(
   path: string,
   choice: OvaChoice,
   isUnused: (uuid: string) => Promise<boolean>,
-  host: Pick<DomainContext, "arch" | "machines" | "clusterMachines">,
+  host: Pick<DomainContext, "arch" | "machines" | "clusterMachines"> & HostOffer,
 ): Promise<OvaProposal> {
   return await onStorage(`Cannot read "${sourceName(path)}"`, async () => {
     await using source = await appliances.open(path);
@@ -63,15 +71,21 @@ export async function propose(
     const found = normaliseVmdef({
       ...def,
       ...{ name, osdisk, disks, machine },
-      cpudef: { model: "host-model", ...def.cpudef },
+      cpudef: { model: DEFAULT_CPU_MODEL, ...def.cpudef },
       description: def.description?.replace(/(?![\n\t])\p{Cc}/gu, "").slice(0, DESCRIPTION_MAX) || undefined,
       secure_boot: def.secure_boot || undefined,
       tpm: def.tpm || undefined,
     });
     const own = vm.isOwn ? withoutUntrusted(found) : undefined;
-    const vmdef = own ? withNeededLimits(own.def) : found;
+    const fitted = own
+      ? { def: withNeededLimits(own.def), dropped: [] }
+      : await withHostSettings(found, vm.facts ?? {}, host);
+    const reserved = choice.isScoped ? RESERVED_FIELDS.filter((name) => isSet(fitted.def, name)) : [];
+    const vmdef = { ...fitted.def, ...Object.fromEntries(reserved.map((name) => [name, undefined])) };
     const dropped = [
       ...lossesOf(vm),
+      ...fitted.dropped,
+      ...reserved.length > 0 ? [`settings ${reserved.join(", ")}, which a scoped token cannot choose`] : [],
       ...uuid === vm.uuid
         ? []
         : [`UUID, which ${vm.isOwn ? "its original" : "another VM"} has in this cluster`],
@@ -111,6 +125,7 @@ export async function propose(
           ...lost,
           ...settingWarnings(vm.facts),
           ...skipBackupWarnings(vm.disks),
+          ...vm.isOwn ? [] : readOnlyWarnings(vm.disks),
           ...bootControllerWarnings(vm.facts, vmdef),
           ...nics.map(nicWarning),
         ].map(safe),

@@ -84,6 +84,7 @@ export function readProxmox(
     secure_boot,
     tpm: hasTpm,
     ...drives.bootOrder && { boot_order: drives.bootOrder },
+    ...drives.ioErrorPolicy && { on_io_error: drives.ioErrorPolicy },
   };
   const facts = { ...readFacts(config), ...drives.facts };
   return {

@@ -10,6 +10,7 @@ import { refuse } from "../../storage/formats/slice.ts";
 import { bootLosses, byAddress, type ForeignDisk } from "./foreign_vm.ts";
 import type { SourceFacts } from "./source_facts.ts";
 import { ANY, booleanOf, ProxmoxConfig, type Values } from "./proxmox_config.ts";
+import type { IoErrorPolicy } from "../../model/io_error_policy.ts";
 
 const DRIVE = /^(ide|sata|scsi|virtio)(\d+)$/;
 /** The letters of the older `boot: cdn`. */
@@ -42,6 +43,7 @@ export interface Drives {
   readonly disks: readonly (ForeignDisk & { readonly key: string })[];
   /** Set if it tries more than one of them. */
   readonly bootOrder: readonly string[] | undefined;
+  readonly ioErrorPolicy: IoErrorPolicy | undefined;
   readonly facts: Pick<SourceFacts, "lostBootDisk" | "formerBootController">;
   readonly dropped: readonly string[];
 }
@@ -66,7 +68,7 @@ export function readDrives(config: ProxmoxConfig, context: DriveContext): Drives
         key,
         ...place,
         bus,
-        ...settingsOf(drive),
+        ...settingsOf(drive, bus),
         ...given({ serial: serialOf(key, drive, context) }),
       }];
     }
@@ -97,13 +99,14 @@ export function readDrives(config: ProxmoxConfig, context: DriveContext): Drives
   return {
     disks,
     bootOrder: bootable.length > 1 ? bootable.map((_, at) => `disk${at}`) : undefined,
+    ioErrorPolicy: commonErrorPolicy(disks.map(({ key }) => config.options(key))),
     facts: given({
       lostBootDisk: first && !imported.has(first)
         ? `${first} "${config.peek(first)?.split(",")[0]}"`
         : undefined,
       formerBootController: disks[0] && formerController(disks[0].key, controller, context),
     }),
-    dropped: [...dropped, ...bootLosses(kinds, disks)],
+    dropped: [...dropped, ...bootLosses(kinds)],
   };
 }
 
@@ -158,6 +161,15 @@ function inStorage(volume: string): ForeignDisk | undefined {
   return { datastore, file: parts.length > 1 ? `images/${parts.slice(-2).join("/")}` : path };
 }
 
+/** A VM has one policy here. Proxmox's "stop" waits for an administrator. */
+function commonErrorPolicy(drives: readonly Values[]): IoErrorPolicy | undefined {
+  const [action, ...others] = drives.map((drive) => drive.peek("werror"));
+  if (action !== "stop" && action !== "report" || others.some((other) => other !== action)) return undefined;
+  const same = new RegExp(`^${action}$`);
+  for (const drive of drives) drive.takeImplied({ werror: same, rerror: same });
+  return action === "stop" ? "leave" : "report";
+}
+
 function isCd(drive: Values): boolean {
   return drive.peek("media") === "cdrom" || /[:/]vm-\d+-cloudinit(\.\w+)?$/.test(drive.peek("file") ?? "");
 }
@@ -199,7 +211,7 @@ function serialOf(key: string, drive: Values, { formerChipset }: DriveContext): 
   return `QM${String(place + 1).padStart(5, "0")}`;
 }
 
-function settingsOf(drive: Values): ForeignDisk {
+function settingsOf(drive: Values, bus: DiskBus): ForeignDisk {
   drive.takeImplied({
     media: /^disk$/,
     iothread: ANY,
@@ -217,7 +229,9 @@ function settingsOf(drive: Values): ForeignDisk {
       const value = Math.ceil(Number(text) / perUnit);
       return value >= 0 && value <= DISK_RATE_MAX ? value : undefined;
     }) || undefined;
+  const canBeReadOnly = bus !== DiskBus.sata && bus !== DiskBus.ide;
   return given({
+    readonly: canBeReadOnly && drive.takeAs("ro", booleanOf) || undefined,
     discard: drive.takeAs("discard", (text) => text === "on" || undefined),
     skip_backup: drive.takeAs("backup", booleanOf) === false || undefined,
     cache: cache === "none" ? undefined : cache,

@@ -11,6 +11,7 @@ export function readFacts(config: ProxmoxConfig): SourceFacts {
   const hostDevices = config.names.flatMap((key) => hostDevice(config, key) ?? []);
   return given({
     isTemplate: config.takeAs("template", booleanOf) || undefined,
+    isOtherSystem: /^(other|solaris)$/.test(config.peek("ostype") ?? "") || undefined,
     isSuspended: isSuspended || undefined,
     lock: lock === "suspended" ? undefined : lock || undefined,
     startsAtBoot: config.takeAs("onboot", booleanOf) ?? false,

@@ -2,18 +2,21 @@
 /** The CPUs, memory and small devices of a Proxmox VM. */
 import { Buffer } from "node:buffer";
 import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
-import { SMBIOS_FIELDS, type VideoModel } from "../../model/hardware.ts";
+import { GIANT_PAGE_MIB, SMBIOS_FIELDS, type VideoModel } from "../../model/hardware.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { given } from "../../std/given.ts";
 import { count, type ForeignVm } from "./foreign_vm.ts";
 import { ANY, booleanOf, type ProxmoxConfig } from "./proxmox_config.ts";
+import { cpuPin, cpuQuota, cpuWeight } from "./cpu_limits.ts";
 
 /** Our default, host-model, has all that these models have. */
 const COVERED_CPU_MODELS = /^(host|max|kvm(32|64)|qemu(32|64)|x86-64-v\d(-AES)?)$/;
 /** These flags of Proxmox are no features of a CPU. */
 const OTHER_FLAGS = /^.(hv-|nested-virt)/;
-/** Not every host has qxl, and a guest whose graphics card stays behind needs another one than `none`. */
-const VIDEO_CARDS: ReadonlyMap<string, VideoModel> = new Map([["std", "vga"], ["cirrus", "cirrus"]]);
+const VIDEO_CARDS: ReadonlyMap<string, VideoModel> = new Map([["std", "vga"], ["cirrus", "cirrus"], [
+  "none",
+  "none",
+]]);
 const SERIAL_PORTS = [0, 1, 2, 3];
 
 /** @throws VirtxError invalid */
@@ -27,7 +30,7 @@ export function readHardware(config: ProxmoxConfig): ForeignVm["def"] {
   });
   config.takeImplied({
     ...{ acpi: true, kvm: true, reboot: true, "allow-ksm": true, localtime: isWindows },
-    ...{ freeze: false, keephugepages: false, tdf: false, startdate: /^now$/, cpulimit: /^0$/ },
+    ...{ freeze: false, keephugepages: false, tdf: false, startdate: /^now$/, cpulimit: /^0(\.0*)?$/ },
     ...{ tablet: ANY, rng0: ANY, hotplug: /^(?!.*(cpu|memory))/, numa: sockets === 1 ? ANY : false },
   });
   const agent = config.options("agent");
@@ -38,15 +41,34 @@ export function readHardware(config: ProxmoxConfig): ForeignVm["def"] {
     config.takeAs(`serial${at}`, (text) => text === "socket" || undefined)
   );
   const online = count(config.take("vcpus") || "0", "vcpus");
+  const { model, features } = readCpu(config);
+  const pageSize = config.takeAs("hugepages", (text) => /^(any|2|1024)$/.exec(text)?.[0]);
+  const hasPassthrough = config.names.some((key) => /^hostpci\d+$/.test(key));
   return {
-    cpudef: { sockets, cores: count(config.take("cores") || "1", "cores"), ...online > 0 && { online } },
-    memory: { total: count(config.options("memory").take("current") || "512", "memory") },
+    cpudef: {
+      sockets,
+      cores: count(config.take("cores") || "1", "cores"),
+      ...online > 0 && { online },
+      ...model && { model },
+    },
+    memory: {
+      total: count(config.options("memory").take("current") || "512", "memory"),
+      ...pageSize && { hp: true },
+    },
     genid: genid ?? "",
     ...given({
       os: isWindows ? "windows" as const : undefined,
-      cpu_features: removedFeatures(config),
+      cpu_features: features.length > 0 ? features : undefined,
+      cpu_pin: config.takeAs("affinity", cpuPin),
+      cpu_quota: config.takeAs("cpulimit", (cpus) => cpuQuota(Number(cpus))),
+      cpu_shares: config.takeAs("cpuunits", (units) => cpuWeight(Number(units))),
+      hugepage_size: pageSize === String(GIANT_PAGE_MIB) ? GIANT_PAGE_MIB : undefined,
       smbios: smbiosStrings(config),
-      video: vga.takeAs("type", (type) => VIDEO_CARDS.get(type)),
+      // A guest whose graphics card stays behind needs another one.
+      video: vga.takeAs(
+        "type",
+        (type) => type === "none" && hasPassthrough ? undefined : VIDEO_CARDS.get(type),
+      ),
       serial_ports: serialPorts.some((at) => at > 0) ? Math.max(...serialPorts) + 1 : undefined,
       watchdog: watchdogAction(config),
       // Without a balloon device, the guest keeps all its memory.
@@ -56,16 +78,24 @@ export function readHardware(config: ProxmoxConfig): ForeignVm["def"] {
   };
 }
 
-/** Added flags need no entry: the guest gets them if this host has them, and could not start otherwise. */
-function removedFeatures(config: ProxmoxConfig): readonly string[] | undefined {
+/** Without a named model, added flags need no entry: the guest gets all that this host has. */
+function readCpu(
+  config: ProxmoxConfig,
+): { readonly model: string | undefined; readonly features: readonly string[] } {
   const cpu = config.options("cpu");
   cpu.takeImplied({ cputype: COVERED_CPU_MODELS, hidden: false });
+  // Custom models are defined in a file of its cluster.
+  const model = cpu.takeAs(
+    "cputype",
+    (name) => COVERED_CPU_MODELS.test(name) ? undefined : /^(?!custom-)[a-z\d][\w.-]{0,63}$/i.exec(name)?.[0],
+  );
   const flags = cpu.peek("flags")?.split(";") ?? [];
   const isFeature = (flag: string): boolean =>
     /^[+-][a-z\d][\w.-]{0,63}$/.test(flag) && !OTHER_FLAGS.test(flag);
   if (flags.every(isFeature)) cpu.take("flags");
-  const removed = new Set(flags.filter((flag) => isFeature(flag) && flag.startsWith("-")));
-  return removed.size > 0 ? [...removed] : undefined;
+  const kept = flags.filter((flag) => isFeature(flag) && (model !== undefined || flag.startsWith("-")));
+  // As in QEMU, the last mention of a flag counts.
+  return { model, features: [...new Map(kept.map((flag) => [flag.slice(1), flag])).values()] };
 }
 
 function smbiosStrings(config: ProxmoxConfig): Readonly<Record<string, string>> | undefined {

@@ -19,6 +19,10 @@ export interface SourceFacts {
   readonly lostBootDisk?: string | undefined;
   /** Set if its boot disk gets another kind of controller here. It names the former one: "LSI Logic SAS". */
   readonly formerBootController?: string | undefined;
+  /** Whether its guest is known to be neither Linux nor Windows, such as a BSD. */
+  readonly isOtherSystem?: boolean | undefined;
+  /** The CPU time that all its vCPUs together may use. */
+  readonly cpuLimitMHz?: number | undefined;
 
   /** Whether it starts with its host. */
   readonly startsAtBoot?: boolean | undefined;

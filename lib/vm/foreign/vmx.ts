@@ -1,19 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Reads the .vmx files of ESXi, Workstation and Fusion. */
-import { DiskDevice, Firmware } from "../../model/enums.ts";
+import { DiskBus, DiskDevice, Firmware } from "../../model/enums.ts";
 import { DISK_RATE_MAX, NET_RATE_MAX } from "../../model/limits.ts";
 import type { ImportedNic } from "../../model/storage/ova.ts";
 import { refuse } from "../../storage/formats/slice.ts";
 import {
   bootLosses,
   byAddress,
+  cdBootOrder,
   count,
   type ForeignDisk,
   type ForeignVm,
   guestArch,
   guestSystem,
+  isOtherSystem,
   nic,
   topology,
+  withUsableIde,
 } from "./foreign_vm.ts";
 import { vmwareNaming } from "./nic_names.ts";
 import type { HostDevice, SourceFacts } from "./source_facts.ts";
@@ -28,6 +31,8 @@ import {
 } from "./vmware_devices.ts";
 import { biosUuid, generationId } from "./vmware_ids.ts";
 import { VmxFile } from "./vmx_file.ts";
+import { given } from "../../std/given.ts";
+import { readVmwareSettings, withThreads } from "./vmware_settings.ts";
 
 const DRIVE = /^(ide|nvme|sata|scsi)\d+:\d+$/;
 const NIC = /^ethernet\d+$/;
@@ -59,7 +64,10 @@ export function readVmx(text: string): ForeignVm {
     .sort(byAddress(bootDrives));
   const isUefi = /^efi/i.test(vmx.get("firmware"));
   const drives = readDrives(vmx, devices.filter((name) => DRIVE.test(name)), bootDrives);
-  const disks = [...drives.imported.values()];
+  const disks = withUsableIde([...drives.imported.values()], isUefi);
+  const staysOnIde = disks.find(({ device }) => device !== DiskDevice.cdrom)?.bus === DiskBus.ide;
+  const bootOrder = vmx.get("bios.bootorder").split(/[, ]+/);
+  const serialPorts = [1, 2, 3].findLast((port) => devices.includes(`serial${port}`));
   const adapters = devices.filter((name) => NIC.test(name));
   const os = guestSystem(vmx.get("guestos"));
   const hardware = Number(vmx.get("virtualhw.version"));
@@ -69,6 +77,9 @@ export function readVmx(text: string): ForeignVm {
     isWindows: os === "windows",
   });
   const cores = Number(vmx.get("cpuid.corespersocket") || defaultCores(hardware));
+  const vcpus = count(vmx.get("numvcpus") || "1", "numvcpus");
+  const cpus = topology(vcpus, cores);
+  const settings = readVmwareSettings((key, convert) => vmx.takeAs(key, convert), vcpus, cpus.cores);
   const vm = {
     uuid,
     isUuidOptional: true,
@@ -76,28 +87,40 @@ export function readVmx(text: string): ForeignVm {
     def: {
       name: vmx.get("displayname"),
       description: vmx.get("annotation"),
-      cpudef: topology(count(vmx.get("numvcpus") || "1", "numvcpus"), cores),
-      memory: { total: count(vmx.get("memsize"), "memSize") },
+      cpudef: withThreads(cpus, settings.threads),
+      memory: {
+        total: count(vmx.get("memsize"), "memSize"),
+        ...settings.hardware.hugepage_size && { hp: true },
+      },
       firmware: isUefi ? Firmware.uefi : Firmware.bios,
       // VMware's firmware menu cannot turn it off, so this key is the real state.
       secure_boot: isUefi && vmx.isOn("uefi.secureboot.enabled"),
       tpm: devices.includes("vtpm"),
       os,
       genid: generationId([vmx.get("vm.genid"), vmx.get("vm.genidx")]),
+      ...settings.hardware,
+      ...cdBootOrder(bootOrder, disks),
+      ...serialPorts && { serial_ports: serialPorts + 1 },
+      ...vmx.isOn("vwdt.present") && { watchdog: "reset" as const },
     },
     disks,
     naming: adapters.map((name) => vmwareNaming(vmx.peek(`${name}.pcislotnumber`))),
     nics: adapters.map((name) => readNic(vmx, name)),
     dropped: [
-      ...devices.filter((name) => LOST_DEVICE.test(name)),
+      ...devices.filter((name) => LOST_DEVICE.test(name)).map((name) =>
+        /^serial[1-3]$/.test(name) ? `the connection of ${name}` : name
+      ),
       ...drives.dropped,
-      ...bootLosses(vmx.get("bios.bootorder").split(/[, ]+/), disks),
+      ...bootLosses(bootOrder),
       ...!uuid && vmx.get("uuid.bios") ? ["SMBIOS UUID, which is not valid"] : [],
       ...vmx.isOn("disk.enableuuid") ? [DISK_IDS_LOSS] : [],
     ],
   };
   const facts: SourceFacts = {
     ...drives.facts,
+    ...staysOnIde && { formerBootController: undefined },
+    ...isOtherSystem(vmx.get("guestos")) && { isOtherSystem: true },
+    ...settings.cpuLimitMHz && { cpuLimitMHz: settings.cpuLimitMHz },
     isTemplate: vmx.isOn("templatevm"),
     isSuspended: vmx.get("checkpoint.vmstate") !== "",
     hostDevices: [
@@ -133,17 +156,20 @@ function readDrives(vmx: VmxFile, names: readonly string[], bootDrives: readonly
     const isCd = !hardDisks.includes(name);
     const [, volume, label, below] = IN_DATASTORE.exec(path) ?? [];
     const datastore = volume ?? label;
+    const bus = name.startsWith("ide") && { bus: DiskBus.ide };
     if (isCd && !/\.iso$/i.test(path)) {
       const isHostDrive = /^(\/|[a-z]:)/i.test(path) && !/false/i.test(vmx.get(`${name}.startconnected`));
       if (isHostDrive) dropped.push(`CD drive "${path}" of its host`);
     } else if (isCd && (isElsewhere || datastore)) dropped.push(`CD "${path}"`);
-    else if (isCd) imported.set(name, { file: path, device: DiskDevice.cdrom });
+    else if (isCd) imported.set(name, { file: path, device: DiskDevice.cdrom, ...bus });
     else if (/passthru/i.test(vmx.get(`${name}.devicetype`))) dropped.push(`SCSI passthrough ${name}`);
     else if (isElsewhere && !datastore) refuse(elsewhereProblem(name, path));
     else {
       const file = below || path || refuse(`its ${name}.fileName is missing`);
       const iops = limitIn(vmx, [`sched.${name}.throughputcap`], 1, DISK_RATE_MAX);
-      imported.set(name, { file, ...datastore && { datastore }, ...iops && { iops } });
+      const bandwidth = vmx.takeAs(`sched.${name}.bandwidthcap`, mibPerSecond);
+      const cache = vmx.isOn(`${name}.writethrough`) ? "writethrough" as const : undefined;
+      imported.set(name, { file, ...bus, ...given({ datastore, iops, bandwidth, cache }) });
       if (/nonpersistent/i.test(vmx.peek(`${name}.mode`))) {
         dropped.push(`mode ${vmx.get(`${name}.mode`)} of ${name}; "${file}" now keeps what the guest writes`);
       }
@@ -192,6 +218,13 @@ function limitIn(vmx: VmxFile, keys: readonly string[], perUnit: number, most: n
   if (limit < 1 || limit > most || others.some((other) => other !== value)) return undefined;
   for (const key of keys) vmx.get(key);
   return limit;
+}
+
+/** Reads a rate such as "10MBps". Without a prefix, it is in bytes. */
+function mibPerSecond(text: string): number | undefined {
+  const [, amount, prefix = ""] = /^(\d{1,15}) ?(?:([KMG]?)Bps)?$/i.exec(text) ?? [];
+  const mib = Math.ceil(Number(amount) * 1_024 ** " KMG".indexOf(prefix.toUpperCase() || " ") / 2 ** 20);
+  return mib >= 1 && mib <= DISK_RATE_MAX ? mib : undefined;
 }
 
 function readHostDevice(vmx: VmxFile, key: string): HostDevice {

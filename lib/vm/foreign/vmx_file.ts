@@ -41,6 +41,13 @@ export class VmxFile {
     return this.#values.get(key) ?? "";
   }
 
+  /** Reads a value only if `convert` has an equivalent for it. */
+  takeAs<T>(key: string, convert: (text: string) => T | undefined): T | undefined {
+    const result = this.#values.has(key) ? convert(this.peek(key)) : undefined;
+    if (result !== undefined) this.get(key);
+    return result;
+  }
+
   isOn(key: string): boolean {
     return /^(true|yes|1)$/i.test(this.get(key));
   }

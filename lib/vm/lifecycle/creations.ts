@@ -37,12 +37,19 @@ import type { Changes } from "../changes/changes.ts";
 import type { CheckedDefinition } from "../changes/definition_check.ts";
 import { secureBoot } from "../changes/firmware_change.ts";
 import { type DefinitionObstacle, requireNone } from "../changes/obstacles.ts";
+import { type Equipment } from "../../host/equipment.ts";
+import { type Inventory } from "../../cluster/inventory/inventory.ts";
+import { headroomOf } from "../../model/cluster/memory_budget.ts";
+import { type HostMonitor } from "../../host/monitor.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions extends CreatePlanOptions {
   readonly changes: Changes;
   readonly owners: DiskOwners;
   readonly wipes: Pick<LunWipes, "wipe">;
+  readonly equipment: Pick<Equipment, "lacks">;
+  readonly inventory: Pick<Inventory, "host">;
+  readonly monitor: CreatePlanOptions["monitor"] & Pick<HostMonitor, "mhz">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -126,12 +133,21 @@ export class Creations {
         if (error instanceof VirtxError && error.kind === "conflict") return false;
         throw error;
       });
+    const { equipment, inventory, monitor, platform } = this.#o;
+    const context = await platform.context(Firmware.bios);
+    const host = inventory.host(monitor.uuid);
     return await (await import("../foreign/proposal.ts")).propose(
       this.#o.storage,
       path,
       choice,
       isUnused,
-      await this.#o.platform.context(Firmware.bios),
+      {
+        ...context,
+        equipment,
+        cpuModels: context.capabilities?.cpuModels ?? new Set(),
+        mhz: monitor.mhz,
+        hugepagesMiB: host ? headroomOf(host.resources, true) : 0,
+      },
     );
   }
 

@@ -84,6 +84,8 @@ export function createDefinitionParts(
     registeredVms: new RegisteredVms({ inventory, registry }),
   });
   const creations = new Creations({
+    equipment,
+    inventory,
     startCheck,
     hooks,
     associations,

@@ -133,13 +133,14 @@ export function addOvaOperations(
     },
     async ({ query: { path, trust, datastores: mapped, ...choice }, exchange: { principal: user } }) => {
       const isAdmin = user?.kind !== "user" || user.role === "admin";
+      const isScoped = user?.kind === "user" && Boolean(user.scope);
       const datastores = datastoresIn(mapped);
       const found = await onStorage(
         storage,
         msg`read an OVA`,
-        () => vms.readOva(path, { ...choice, datastores, trust: trust === "true", isAdmin }),
+        () => vms.readOva(path, { ...choice, datastores, trust: trust === "true", isAdmin, isScoped }),
       );
-      if (!found.uuid || user?.kind !== "user" || !user.scope) return respondJson(200, found);
+      if (!found.uuid || !isScoped) return respondJson(200, found);
       const warnings = [
         ...messagesAt(found, "warnings"),
         msg`not imported: SMBIOS UUID, which a scoped token cannot choose`,

@@ -55,6 +55,47 @@ Deno.test("all ways to import a VM have the same obstacles", async (t) => {
     });
   }
 
+  await t.step("a plan names a VM's losses beside every kind of obstacle", async () => {
+    const sound = 'sound.present = "TRUE"\n';
+    await lay("lossy", sound);
+    await lay("asleep", `${sound}checkpoint.vmState = "a.vmss"`);
+    await lay("diskless", sound);
+    await sh("rm ds/diskless/*.vmdk");
+    for (
+      const [name, entry, obstacle] of [
+        ["lossy", { host: "nowhere" }, /no host "nowhere"/],
+        ["lossy", { pool: "nowhere" }, /no pool nowhere/],
+        ["asleep", {}, /is suspended/],
+        ["diskless", {}, /a\.vmdk/],
+      ] as const
+    ) {
+      const said = await virtx(`${await plan(name, entry)} --dry-run`, false);
+      assert.match(said, obstacle);
+      assert.match(said, /not imported: sound/);
+    }
+  });
+
+  await t.step("CPU limits and a read-only disk arrive, and a plan can replace the limits", async () => {
+    await sh(
+      `mkdir ds/limited; cd ds/limited; cp ../../data vm-100-disk-0.raw; cp ../../data vm-100-disk-1.raw
+      printf 'name: limited\\nmemory: 64\\ncpulimit: 0.5\\ncpuunits: 200\\naffinity: 4000\\n' >100.conf
+      printf 'virtio0: lvm:vm-100-disk-0\\nvirtio1: lvm:vm-100-disk-1,ro=1\\n' >>100.conf`,
+    );
+    assert.match(
+      await virtx("vm import-ova /vms/ds/limited/100.conf --name capped"),
+      /CPUs 4000.*stays read-only/,
+    );
+    assert.match(
+      await virtx("vm export capped"),
+      /disk1.qcow2.* readonly: true.* cpu_shares: 200 cpu_quota: 50/,
+    );
+    await sh("qemu-img compare data ds/capped/disk1.qcow2");
+    await virtx(await plan("limited", { id: "100.conf", cpu_quota: 0, cpu_shares: 300 }));
+    const planned = await virtx("vm export limited");
+    assert.match(planned, /cpu_shares: 300/);
+    assert.doesNotMatch(planned, /cpu_quota/);
+  });
+
   await t.step("a template may be imported if it stays off, or starts under another name", async () => {
     await lay("sealed", "", "a.vmtx");
     assert.match(await virtx("vm import-ova /vms/ds/sealed --start --dry-run", false), /is a template/);

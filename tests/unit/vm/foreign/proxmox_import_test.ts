@@ -213,3 +213,12 @@ Deno.test("an IDE disk stays on IDE, can move to SATA and back, and needs i440fx
   assert.match(String(violation?.message), /must not be ide on q35/);
   assert.deepEqual(validateVmdef({ ...def, firmware: Firmware.uefi, machine: "pc" }, def), []);
 });
+
+Deno.test("a scoped token's import leaves out the CPU settings that it may not choose", async () => {
+  await using host = await site();
+  await sh(host, `printf 'cpuunits: 500\\nscsi0: nas:900/base-900-disk-0.qcow2' >100.conf`);
+  const propose = (isScoped: boolean) => host.vms.readOva("/vms/ds/100.conf", { datastores: NAS, isScoped });
+  const [free, scoped] = [await propose(false), await propose(true)];
+  assert.deepEqual([free.vmdef.cpu_shares, scoped.vmdef.cpu_shares], [500, undefined]);
+  assert.match(scoped.warnings.join(), /cpu_shares, which a scoped token cannot choose/);
+});

@@ -154,8 +154,9 @@ Deno.test("OVF: VirtualBox's own settings are listed too", () => {
     </StorageController></StorageControllers></Hardware></vbox:Machine>`;
   const vm = readOvf(ovf().replace("</VirtualSystem>", `${machine}$&`));
   assert.equal(vm.nics[0]?.link, "down");
+  assert.equal(vm.def.cpu_quota, 100);
   assert.deepEqual(lossesOf(vm), [
-    "settings Machine.Hardware.CPU.NestedHWVirt, Machine.Hardware.CPU.executionCap, " +
+    "settings Machine.Hardware.CPU.NestedHWVirt, " +
     "Machine.Hardware.Network.Adapter.NAT.Forwarding.hostport",
   ]);
 });

@@ -47,10 +47,10 @@ export async function planStreams(
   const streams: DiskStream[] = [];
   const warnings: FieldIssue[] = [];
   const neededMiB = new Map<string, number>();
-  for (const { field, name, disk: { path, prov } } of disks) {
+  for (const { field, name, disk: { path, prov, readonly } } of disks) {
     const base = await source.backingFile(name);
-    if (!base || !canStream(path) || prov === DiskProvisioning.thick) {
-      const why = base ? "it is not a thin qcow2 file" : NO_BASE;
+    if (!base || !canStream(path) || prov === DiskProvisioning.thick || readonly) {
+      const why = readonly ? "it is read-only" : base ? "it is not a thin qcow2 file" : NO_BASE;
       warnings.push({ field, message: `disk "${path}" has to be copied before the start: ${why}` });
       continue;
     }

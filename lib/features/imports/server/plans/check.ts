@@ -2,7 +2,7 @@
 /** The checks before the first shutdown: of each VM, and of all together. */
 import type { ImportCheck } from "../../../../model/api.gen.ts";
 import { HostState } from "../../../../model/enums.ts";
-import { orRefusal, VirtxError } from "../../../../model/error.ts";
+import { orFailure, orRefusal, VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
 import { allDisks } from "../../../../model/vm.ts";
 import { ceilSize } from "../../../../model/sizes.ts";
@@ -10,7 +10,7 @@ import type { Storage } from "../../../../storage/host/storage.ts";
 import { remainingObstacles } from "../../../../vm/foreign/obstacles.ts";
 import { isVsphere } from "../../model/plan.ts";
 import type { Entry, Plan } from "../../schema/plans.ts";
-import { type Creation, type Destination, planCreation } from "./creation.ts";
+import { type Creation, type Destination, planCreation, unsettledWarnings } from "./creation.ts";
 import { inPlanTerms } from "./plan_terms.ts";
 import { type PoolBudgets, poolBudgets } from "./pool_budgets.ts";
 import type { FoundVm, Original } from "./source.ts";
@@ -58,9 +58,16 @@ export async function checkVm(
       inPlanTerms,
     ),
   ];
-  if (obstacles.length > 0) {
-    return { found, method: "none", obstacles: [...obstacles, ...control.obstacles], warnings };
-  }
+  const refused = async (obstacles: readonly string[]): Promise<CheckedVm> => {
+    const losses = await lossesOf(destination, entry, original) ?? found.losses ?? [];
+    return {
+      found,
+      method: "none",
+      obstacles,
+      warnings: [...new Set([...warnings, ...losses.map(inPlanTerms)])],
+    };
+  };
+  if (obstacles.length > 0) return await refused([...obstacles, ...control.obstacles]);
   const ofOriginal = [
     ...control.obstacles,
     ...running && !found.canShutDown ? runningObstacles(original, entry) : [],
@@ -76,9 +83,19 @@ export async function checkVm(
       warnings: [...new Set([...warnings, ...creation.warnings])],
     };
   }));
-  return checked instanceof VirtxError
-    ? { found, method: "none", obstacles: [...ofOriginal, explained(checked)], warnings }
-    : checked;
+  return checked instanceof VirtxError ? await refused([...ofOriginal, explained(checked)]) : checked;
+}
+
+/** What a VM with obstacles would lose. Undefined if they keep its files from being read. */
+async function lossesOf(
+  { vms }: Destination,
+  entry: Entry,
+  original: Original,
+): Promise<readonly string[] | undefined> {
+  const proposal = await orFailure(
+    original.preview(({ path, datastores }) => vms.readOva(path, { isAdmin: true, datastores })),
+  );
+  return proposal instanceof VirtxError ? undefined : unsettledWarnings(proposal, entry);
 }
 
 /** For an original that runs, and whose guest cannot be asked to shut down. */

@@ -27,6 +27,7 @@ import { templateObstacles } from "./late_settings.ts";
 import { inPlanTerms } from "./plan_terms.ts";
 import type { Requests } from "./requests.ts";
 import type { FoundNic, OriginalFiles } from "./source.ts";
+import { given } from "../../../../std/given.ts";
 
 /** This cluster, as the target of a plan. */
 export interface Destination {
@@ -115,6 +116,8 @@ export async function planCreation(destination: Destination, input: CreationInpu
     ],
     warnings: [
       ...defined.warnings.map(inPlanTerms),
+      ...allDisks(wanted).filter(({ readonly }, at) => !readonly && allDisks(defined.vmdef)[at]?.readonly)
+        .map(({ path }) => `disk "${path}" becomes writable after all: only a file can be read-only`),
       ...notLive.map(({ message }) =>
         `its disks are copied before it starts: ${
           message.replace(/[,;] (or )?import (it )?without --live$/, "")
@@ -152,19 +155,38 @@ function definitionOf(
     if (!target) throw new VirtxError("invalid", `the plan does not map its network "${network}"`);
     return { target, nic: { ...nic, ...known && { link: known.isUp ? undefined : "down" as const } } };
   }).filter(({ target }) => target !== NO_NETWORK);
-  const settled = Object.entries(SETTING_WARNINGS)
-    .flatMap(([key, line]): string[] =>
-      entry.template || lookUp<unknown>(entry, key) !== undefined ? [line] : []
-    );
-  const omitted = new Set([...read.map(nicWarning), ...settled]);
   return importedDefinition(
     {
       ...proposal,
       nics: mapped.map(({ nic }) => nic),
-      warnings: proposal.warnings.filter((line) => !omitted.has(line)),
+      warnings: unsettledWarnings(proposal, entry),
     },
-    { name: entry.name, cpuModel: entry.cpu_model, net: mapped.map(({ target }) => target) },
+    {
+      name: entry.name,
+      cpuModel: entry.cpu_model,
+      net: mapped.map(({ target }) => target),
+      hardware: cpuFlags(entry),
+    },
     true,
+  );
+}
+
+/** What a VM loses, apart from its NICs and the settings that the plan decides. */
+export function unsettledWarnings({ nics = [], warnings }: OvaProposal, entry: Entry): readonly string[] {
+  const settled = Object.entries(SETTING_WARNINGS)
+    .flatMap(([key, line]): string[] =>
+      entry.template || lookUp<unknown>(entry, key) !== undefined ? [line] : []
+    );
+  const omitted = new Set([...nics.map(nicWarning), ...settled]);
+  return warnings.filter((line) => !omitted.has(line));
+}
+
+/** The CPU settings of an entry, as the values of their flags. */
+function cpuFlags({ cpu_pin, cpu_quota, cpu_shares }: Entry): Readonly<Record<string, readonly string[]>> {
+  return Object.fromEntries(
+    Object.entries(given({ cpu_pin, cpu_quota, cpu_shares })).map((
+      [name, value],
+    ) => [name, [String(value || "none")]]),
   );
 }
 
@@ -177,7 +199,8 @@ function inPools(vmdef: Vmdef, pools: readonly PoolItem[], known: readonly PoolI
       ? `${vmDirectory(vmdef.name, pool.name, taken)}/${basename(disk.path)}`
       : newPath(disk, vmdef.name, taken, pool.name) ?? disk.path;
     taken.add(path);
-    return { ...disk, path, prov: provisioningAt(path, disk.prov) };
+    const { readonly: _, ...writable } = disk;
+    return { ...isOfFiles(pool) ? disk : writable, path, prov: provisioningAt(path, disk.prov) };
   });
   return { ...vmdef, osdisk, disks };
 }

@@ -11,7 +11,7 @@ import type { Tree } from "../../../../posix/tree.ts";
 import { mapConcurrently } from "../../../../std/concurrently.ts";
 import type { Appliances } from "../../../../storage/images/appliances.ts";
 import type { ForeignVm } from "../../../../vm/foreign/foreign_vm.ts";
-import { skipBackupWarnings } from "../../../../vm/foreign/losses.ts";
+import { lossWarnings, skipBackupWarnings } from "../../../../vm/foreign/losses.ts";
 import { sourceObstacles } from "../../../../vm/foreign/obstacles.ts";
 import { importedName, readForeignVm } from "../../../../vm/foreign/proposal.ts";
 import type { VmUseCases } from "../../../../vm/interfaces/use_cases.ts";
@@ -152,7 +152,12 @@ export class DirectorySource implements Source {
     );
     if (proposal instanceof VirtxError) {
       const refused = found({ ...described, obstacles: [proposal.message] });
-      return { ...refused, facts: vm.facts, sourceObstacles: sourceObstacles(vm.facts) };
+      return {
+        ...refused,
+        losses: lossWarnings(vm),
+        facts: vm.facts,
+        sourceObstacles: sourceObstacles(vm.facts),
+      };
     }
     const candidate = {
       ...described,

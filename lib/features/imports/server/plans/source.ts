@@ -24,6 +24,8 @@ export interface FoundVm {
   readonly facts?: SourceFacts | undefined;
   /** Those that all sources share; see vm/foreign/obstacles.ts. */
   readonly sourceObstacles?: readonly SourceObstacle[] | undefined;
+  /** What its configuration alone says it would lose, for a VM whose disks cannot be read. */
+  readonly losses?: readonly string[];
   /** How to turn off each thing that would start the original again. */
   readonly restarts?: readonly string[];
   /** Empty if its files tell all about them. */

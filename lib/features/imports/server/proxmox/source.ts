@@ -4,7 +4,7 @@ import { isInvalid, orFailure, VirtxError } from "../../../../model/error.ts";
 import { mapConcurrently } from "../../../../std/concurrently.ts";
 import { once } from "../../../../std/once.ts";
 import { toMiB } from "../../../../storage/image.ts";
-import { skipBackupWarnings } from "../../../../vm/foreign/losses.ts";
+import { lossWarnings, skipBackupWarnings } from "../../../../vm/foreign/losses.ts";
 import { sourceObstacles } from "../../../../vm/foreign/obstacles.ts";
 import { importedName } from "../../../../vm/foreign/proposal.ts";
 import { readProxmox } from "../../../../vm/foreign/proxmox.ts";
@@ -93,7 +93,8 @@ function describe({ vmid, config, hasHa }: ProxmoxGuest, running: boolean, users
     ...{ networks: [], datastores: [], obstacles: [], warnings: [] },
   };
   try {
-    const { def, uuid, disks, nics, facts: read } = readProxmox(config);
+    const vm = readProxmox(config);
+    const { def, uuid, disks, nics, facts: read } = vm;
     // Many VMs may boot from one image among the ISOs.
     const shared = [...volumesOf(config)].filter(([, id]) =>
       !id.includes(":iso/") && (users.get(id)?.size ?? 0) > 1
@@ -116,7 +117,15 @@ function describe({ vmid, config, hasHa }: ProxmoxGuest, running: boolean, users
       ...hasHa ? [`take it out of Proxmox's HA (ha-manager remove vm:${vmid})`] : [],
     ].map((remedy) => `${remedy}, or it may run there and here`);
     const obstacles = sourceObstacles(facts);
-    return { candidate, facts, sourceObstacles: obstacles, restarts, nics: [], canShutDown: false };
+    return {
+      candidate,
+      facts,
+      sourceObstacles: obstacles,
+      losses: lossWarnings(vm),
+      restarts,
+      nics: [],
+      canShutDown: false,
+    };
   } catch (error) {
     if (!(error instanceof VirtxError && isInvalid(error))) throw error;
     return { candidate: { ...unknown, obstacles: [error.message] }, nics: [], canShutDown: false };
