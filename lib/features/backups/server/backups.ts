@@ -46,11 +46,11 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import { endGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import { saveMachineState } from "../../../vm/changes/machine_state.ts";
-import { beginLiveBackup, type BegunBackup, endNativeBackup } from "./native_backup.ts";
+import { beginLiveBackup, type BegunBackup, checkLiveBackup, endNativeBackup } from "./native_backup.ts";
 import {
   beginStoppedBackup,
-  chargeStoppedDisks,
   planStoppedDisks,
+  reserveStoppedBackup,
   withUnrecordedWrites,
 } from "./stopped_backup.ts";
 import { vmsOfJob } from "../../../scheduler/jobs/coverage.ts";
@@ -63,6 +63,7 @@ import type { Images } from "../../../storage/nbd/images.ts";
 import {
   beginSnapshotBackup,
   planSnapshotBackup,
+  reserveSnapshotBackup,
   type SnapshotBackupOptions,
   SnapshotFailed,
 } from "./snapshot_backup.ts";
@@ -71,7 +72,7 @@ import { BackupFolds } from "./folds.ts";
 import { Restorability } from "./restorability.ts";
 import type { BackupServices } from "./targets.ts";
 import { diskBudget } from "../../../model/access/quota_error.ts";
-import { mention, type MessageLike, msg, safe } from "../../../model/message.ts";
+import { allWarnings, mention, type Message, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { labelBackup } from "../../../storage/backups/labels.ts";
 import type { RunningWork, VmQueue } from "../../../vm/queue/queue.ts";
 import { confirmRight } from "../../../access/waiting_change.ts";
@@ -136,6 +137,8 @@ const Mark = z.object({
   /** Earlier backups that failed in pools which still hang. */
   abandoned: z.array(z.object({ pool: z.string(), name: z.string().regex(BACKUP_NAME) })).default([]),
 });
+
+const VERB = "back up";
 
 /** How much of a disk one list of extents covers. */
 const WINDOW_BYTES = 16 * 2 ** 30;
@@ -233,24 +236,41 @@ export class Backups implements BackupUseCases {
     return made;
   }
 
-  async checkTake(uuid: string, request: BackupOptions): Promise<void> {
-    const { hypervisor, vms, work, holders } = this.#o;
-    const verb = "back up", what = vms.what(uuid, verb);
-    work.requireFree(uuid, "backup", what);
+  /** The first half of {@link take}, with a plan that holds no room. @returns its warnings */
+  async checkTake(uuid: string, request: BackupOptions): Promise<Message | undefined> {
+    const { hypervisor, vms, work } = this.#o;
+    work.requireFree(uuid, "backup", vms.what(uuid, VERB));
     const original = await hypervisor.isActive(uuid)
       ? undefined
-      : await Original.read(this.#o, uuid, verb, true);
-    await work.onStorage(uuid, verb, async () => {
-      await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
-      await holders.require(uuid, verb, DRY_RUN);
-      await onStorage(msg`Cannot ${what}`, async () => {
-        const plan = await this.#plan(uuid, request, original);
-        // Only QEMU can tell how much of a guest's disks it would copy.
-        if (!original) return;
-        const disks = await planStoppedDisks(this.#o, plan, original);
-        await this.#room.require(uuid, chargeStoppedDisks(plan, disks), plan.place.pool);
-      });
-    }, DRY_RUN);
+      : await Original.read(this.#o, uuid, VERB, true);
+    const warnings: MessageLike[] = [];
+    const control = { warn: (text: MessageLike): void => void warnings.push(text) };
+    await this.#underLock(uuid, original, DRY_RUN, async () => {
+      const plan: GuestBackupPlan = {
+        ...await this.#plan(uuid, request, original, control),
+        requireRoom: (mib, pool) => this.#room.require(uuid, mib, pool),
+      };
+      findOmittedFiles(await hypervisor.definition(uuid), control);
+      if (original) return await reserveStoppedBackup(plan, await planStoppedDisks(this.#o, plan, original));
+      const disks = await planSnapshotBackup(this.#o, plan, control);
+      await (disks ? reserveSnapshotBackup(plan, disks) : checkLiveBackup(this.#o, plan, control));
+    });
+    return allWarnings(warnings);
+  }
+
+  /** Runs a step of a backup, if its VM is still here and in the state in which it began. */
+  #underLock<T>(
+    uuid: string,
+    original: Original | undefined,
+    options: Mode & { readonly signal?: AbortSignal },
+    task: () => Promise<T>,
+  ): Promise<T> {
+    const { vms, work, holders } = this.#o;
+    return work.onStorage(uuid, VERB, async () => {
+      await vms.require(uuid, VERB, original ? OFF : [Runstate.running]);
+      await holders.require(uuid, VERB, options);
+      return await onStorage(msg`Cannot ${vms.what(uuid, VERB)}`, task);
+    }, options);
   }
 
   /**
@@ -494,15 +514,11 @@ export class Backups implements BackupUseCases {
 
   async #copy(uuid: string, request: Request, run: Run, control?: OperationControl): Promise<StoredBackup> {
     const { signal } = run;
-    const { hypervisor, storage, store, vms, work, holders, clock, fault } = this.#o;
-    const verb = "back up", cannot = msg`Cannot ${vms.what(uuid, verb)}`;
-    const original = await hypervisor.isActive(uuid) ? undefined : await Original.read(this.#o, uuid, verb);
+    const { hypervisor, storage, store, vms, clock, fault } = this.#o;
+    const cannot = msg`Cannot ${vms.what(uuid, VERB)}`;
+    const original = await hypervisor.isActive(uuid) ? undefined : await Original.read(this.#o, uuid, VERB);
     const underLock = <T>(task: () => Promise<T>): Promise<T> =>
-      work.onStorage(uuid, verb, async () => {
-        await vms.require(uuid, verb, original ? OFF : [Runstate.running]);
-        await holders.require(uuid, verb);
-        return await onStorage(cannot, task);
-      }, { signal });
+      this.#underLock(uuid, original, { signal }, task);
     const begin = async (plan: GuestBackupPlan, start = () => beginLiveBackup(this.#o, plan, control)) => {
       // A guest has a CPU of its host in the place of host-model. A temporary snapshot must not be saved.
       const xml = await hypervisor.definition(uuid);
@@ -558,10 +574,7 @@ export class Backups implements BackupUseCases {
       }));
       const manifest = { id, taken, consistency, scheduled: request.scheduled ?? false, vmdef, disks };
       const associations = await this.#o.associations.toRecord({ uuid, def: vmdef }, "restore", "cached");
-      const omittedFiles = filesOutsideBackups(readXml(xml, "domain"));
-      if (omittedFiles.length > 0) {
-        control?.warn(msg`the backup is partial: it lacks ${safe(omittedFilesText(omittedFiles))}`);
-      }
+      const omittedFiles = findOmittedFiles(xml, control);
       return await store.finish(
         place,
         {
@@ -622,7 +635,7 @@ export class Backups implements BackupUseCases {
     uuid: string,
     request: Request,
     original: Original | undefined,
-    control?: OperationControl,
+    control?: Pick<OperationControl, "warn">,
   ): Promise<GuestBackupPlan> {
     const { hypervisor, store, backupServices, clock } = this.#o;
     const id = crypto.randomUUID();
@@ -671,7 +684,7 @@ export class Backups implements BackupUseCases {
     uuid: string,
     xml: string,
     { exclude, scheduled, job }: Request,
-    control?: OperationControl,
+    control?: Pick<OperationControl, "warn">,
   ): Promise<readonly string[]> {
     // A guest's XML has the settings of its start.
     const definition = await this.#o.hypervisor.definition(uuid);
@@ -709,6 +722,16 @@ export class Backups implements BackupUseCases {
     });
     return content?.physicalMiB ?? toMiB(bytes);
   }
+}
+
+/** The files of a VM that no backup has. Warns if there are any. */
+function findOmittedFiles(
+  xml: string,
+  control?: Pick<OperationControl, "warn">,
+): ReturnType<typeof filesOutsideBackups> {
+  const files = filesOutsideBackups(readXml(xml, "domain"));
+  if (files.length > 0) control?.warn(msg`the backup is partial: it lacks ${safe(omittedFilesText(files))}`);
+  return files;
 }
 
 /** Takes the VM's lock for the backup, once no replication cycle has libvirt's backup job. */

@@ -144,6 +144,17 @@ export async function planGuestDisks(o: GuestBackupOptions, plan: GuestBackupPla
   return { disks, sources, checkpoints };
 }
 
+/** The first half of {@link beginGuestBackup}: plans the disks, and takes their quota and room. */
+export async function planGuestJob(
+  o: GuestBackupOptions,
+  plan: GuestBackupPlan,
+  control?: Pick<OperationControl, "warn">,
+): Promise<GuestDisks & Awaited<ReturnType<typeof planStages>>> {
+  const planned = await planGuestDisks(o, plan);
+  plan.charge?.(planned.sources.reduce((sum, { mib }) => sum + mib, 0));
+  return { ...planned, ...await planStages(planned.sources, plan, (text) => control?.warn(text)) };
+}
+
 /** Begins the job. Needs the VM's lock. @returns `ended` waits for the job, and needs no lock */
 export async function beginGuestBackup(
   o: GuestBackupOptions,
@@ -152,9 +163,7 @@ export async function beginGuestBackup(
 ) {
   const { hypervisor, store } = o;
   const { place } = plan;
-  const { disks, sources, checkpoints } = await planGuestDisks(o, plan);
-  plan.charge?.(sources.reduce((sum, { mib }) => sum + mib, 0));
-  const { stages, requireReserve } = await planStages(sources, plan, (text) => control?.warn(text));
+  const { disks, sources, checkpoints, stages, requireReserve } = await planGuestJob(o, plan, control);
   const copied: (Source & NewBackupImage)[] = [];
   for (const [index, disk] of sources.entries()) {
     const compression = stages[index] && compressionOf(store, plan, disk);

@@ -13,6 +13,7 @@ import {
   compressionOf,
   type DiskBase,
   type GuestBackupPlan,
+  planGuestJob,
   type PlannedBackupDisk,
 } from "./guest_backup.ts";
 import type { Content } from "../../../storage/content.ts";
@@ -52,10 +53,9 @@ export async function beginLiveBackup(
   plan: GuestBackupPlan,
   control?: OperationControl,
 ): Promise<BegunBackup> {
-  const { place, live } = plan;
-  const volumes = plan.paths.filter((path) => inNetworkPool(path) && !plainImageProblem(live, path));
+  const { place } = plan;
+  const { volumes, paths } = bySource(plan);
   if (volumes.length === 0) return await beginGuestBackup(o, plan, control);
-  const paths = plan.paths.filter((path) => !volumes.includes(path));
   const atInstant = (begin?: () => Promise<void>) =>
     o.freezes.whileStill(place.vm, plan.paths.length, async () => {
       await snapshotVolumes(o, plan, volumes);
@@ -78,6 +78,36 @@ export async function beginLiveBackup(
     for (const copy of copies) await copy(signal);
   };
   return { disks, consistency, ended, snapshots: contents };
+}
+
+/** The checks of {@link beginLiveBackup}. A volume's increment cannot be measured without a snapshot. */
+export async function checkLiveBackup(
+  o: Options,
+  plan: GuestBackupPlan,
+  control: Pick<OperationControl, "warn">,
+): Promise<void> {
+  const { volumes, paths } = bySource(plan);
+  if (paths.length > 0) await planGuestJob(o, { ...plan, paths }, control);
+  for (const path of volumes) {
+    const { bytes } = await (await o.storage.disks.native(path)).content(path);
+    if (!(await volumeBase(o, plan, path, bytes)).parent) await reserveWholeVolume(o, plan, path);
+  }
+}
+
+/** The volumes that are read from their own snapshots, and the paths of the disks that QEMU copies. */
+function bySource(
+  { paths, live }: GuestBackupPlan,
+): { readonly volumes: string[]; readonly paths: string[] } {
+  const volumes = paths.filter((path) => inNetworkPool(path) && !plainImageProblem(live, path));
+  return { volumes, paths: paths.filter((path) => !volumes.includes(path)) };
+}
+
+/** Takes the quota and the room for a full copy. @returns its size in MiB */
+async function reserveWholeVolume(o: Options, plan: GuestBackupPlan, path: string): Promise<number> {
+  const { physicalMiB } = await (await o.storage.disks.native(path)).content(path);
+  plan.charge?.(physicalMiB);
+  await plan.requireRoom(physicalMiB, plan.place.pool);
+  return physicalMiB;
 }
 
 /** Takes the snapshots from which volumes are copied, and on which their next increments build. */
@@ -137,9 +167,7 @@ export async function beginVolume(
       await plan.requireRoom((stage ? 2 : 1) * Math.min(usedMiB, changedMiB), place.pool);
       return await image.fillRanges(content, changes(), signal, bandwidthMiB);
     }
-    const { physicalMiB } = await native.content(path);
-    plan.charge?.(physicalMiB);
-    await plan.requireRoom(physicalMiB, place.pool);
+    const physicalMiB = await reserveWholeVolume(o, plan, path);
     await image.fill({ ...content, physicalMiB }, signal, bandwidthMiB);
   };
   return { disk: { path, bytes, tracked: path, parent, why, ...counts }, content, copy };

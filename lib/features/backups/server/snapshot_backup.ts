@@ -56,7 +56,7 @@ export class SnapshotFailed extends VirtxError {
 export async function planSnapshotBackup(
   o: SnapshotBackupOptions,
   plan: GuestBackupPlan,
-  control?: OperationControl,
+  control?: Pick<OperationControl, "warn">,
 ): Promise<GuestDisks | undefined> {
   const intervalS = o.hooks.replicationIntervalS(plan.place.vm);
   if (intervalS === undefined) return undefined;
@@ -101,6 +101,16 @@ async function requireSnapshot(
   for (const [pool, mib] of needs) await room.requireSpare(pool, Math.ceil(mib));
 }
 
+/** The first half of {@link beginSnapshotBackup}: takes the quota and the room. @returns the MiB to copy */
+export async function reserveSnapshotBackup(plan: GuestBackupPlan, { sources }: GuestDisks): Promise<number> {
+  const totalMiB = sumMiB(sources);
+  plan.charge?.(totalMiB);
+  // An increment is staged before it is compressed.
+  const stagedMiB = plan.compress ? sumMiB(sources.filter(({ isFull }) => !isFull)) : 0;
+  await plan.requireRoom(Math.ceil(totalMiB + stagedMiB), plan.place.pool);
+  return totalMiB;
+}
+
 /**
  * Takes the snapshot. Needs the VM's lock. The caller removes it, also after a failure.
  * @throws SnapshotFailed
@@ -115,11 +125,7 @@ export async function beginSnapshotBackup(
   const { store, storage, hypervisor } = o;
   const { place, bandwidthMiB, compress } = plan;
   const { disks, sources } = planned;
-  const totalMiB = sumMiB(sources);
-  plan.charge?.(totalMiB);
-  // An increment is staged before it is compressed.
-  const stagedMiB = compress ? sumMiB(sources.filter(({ isFull }) => !isFull)) : 0;
-  await plan.requireRoom(Math.ceil(totalMiB + stagedMiB), place.pool);
+  const totalMiB = await reserveSnapshotBackup(plan, planned);
   const { snapshot, changes } = await onStorage(msg`it has failed`, () => freeze(o, plan, planned, control))
     .catch((error) => {
       throw signal.aborted || isDefect(error) ? error : new SnapshotFailed(errorDetail(error), error);

@@ -123,16 +123,16 @@ async function planDisk(o: Options, plan: GuestBackupPlan, whole: StoppedDisk): 
   return { ...whole, ...base, bitmapFiles: parts, mib: Math.min(mib, whole.mib) };
 }
 
-/** Charges the copies to the quota, and returns the MiB that they need in the pool. */
-export function chargeStoppedDisks(
-  { charge, compress }: GuestBackupPlan,
+/** The first half of {@link beginStoppedBackup}: takes the quota and the room. */
+export async function reserveStoppedBackup(
+  { charge, compress, requireRoom, place }: GuestBackupPlan,
   disks: readonly StoppedDisk[],
-): number {
+): Promise<void> {
   const sum = (some: readonly StoppedDisk[]): number => some.reduce((total, { mib }) => total + mib, 0);
   // An increment is staged before it is compressed.
   const stages = compress ? disks.filter(({ parent }) => parent) : [];
   charge?.(sum(disks));
-  return sum(disks) + sum(stages);
+  await requireRoom(sum(disks) + sum(stages), place.pool);
 }
 
 /**
@@ -181,7 +181,7 @@ export async function beginStoppedBackup(
 ): Promise<BegunBackup> {
   const { store, storage } = o;
   const { place, bandwidthMiB } = plan;
-  await plan.requireRoom(chargeStoppedDisks(plan, sources), place.pool);
+  await reserveStoppedBackup(plan, sources);
   await original.requireUnchanged();
   await snapshotVolumes(o, plan, plan.paths.filter(inNetworkPool));
   const disks: PlannedBackupDisk[] = [];

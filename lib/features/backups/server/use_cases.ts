@@ -6,6 +6,7 @@ import type { OperationControl } from "../../../vm/operations/operation_handle.t
 import type { ChangeTracking } from "./change_tracking.ts";
 import type { GuestFiles } from "../../../storage/guest_files.ts";
 import type { BackupOwners, BackupPage, BackupQuery } from "./listing.ts";
+import type { MessageLike } from "../../../model/message.ts";
 
 /** Backups. Only {@link take} needs the VM's host. */
 export interface BackupUseCases {
@@ -21,7 +22,7 @@ export interface BackupUseCases {
   latest(vms: readonly string[]): Promise<LatestBackups>;
   take(uuid: string, options: BackupOptions, control?: OperationControl): Promise<Backup>;
   /** The dry run of {@link take}. */
-  checkTake(uuid: string, options: BackupOptions): Promise<void>;
+  checkTake(uuid: string, options: BackupOptions): Promise<MessageLike | undefined>;
   delete(vm: string, name: string, mode?: Mode): Promise<void>;
   /** Protects a backup or describes it, in each pool that has a copy. */
   label(vm: string, name: string, labels: BackupLabels, mode?: Mode): Promise<void>;

@@ -47,6 +47,23 @@ Deno.test("a job backs a running VM up, and it is restored from the pool and fro
     assert.match((await runJob()).disks[0]?.why ?? "", /no backup to build on/);
   });
 
+  await step(
+    "the dry run of a running VM's backup changes nothing, and finds a pool that is too small",
+    async () => {
+      const small = "/vms/ds/small";
+      await cluster.host(1).exec([
+        "sh",
+        "-c",
+        `mkdir ${small} && mount -t tmpfs -o size=128k tmpfs ${small}`,
+      ]);
+      const check = (pool: string) => daemon.json("POST", `/vms/${vm.uuid}/backups?dry_run=true`, { pool });
+      // The next step finds an increment, so the bitmap has survived this.
+      await check("/vms");
+      await assert.rejects(check(small), /needs up to/);
+      assert.equal((await vm.backups()).length, 1);
+    },
+  );
+
   const requireIncrement = async (): Promise<void> => {
     const { name } = await runJob();
     const copied = await vm.ownBytes(`/vms/ds/.virtxd/backups/${vm.uuid}/${name}/disk0.qcow2`);
