@@ -67,6 +67,16 @@ export interface TrashOptions {
   readonly fault: FaultHook;
 }
 
+/** The files of an entry that is restored. */
+export interface ReturnedFiles {
+  /** With the paths to which its files go. */
+  readonly info: TrashInfo;
+  /** The paths that have their file afterwards. */
+  readonly back: readonly string[];
+  /** Those of them that had no file before. */
+  readonly free: readonly string[];
+}
+
 /**
  * The trash: takes files that leave /vms/ds ({@link TrashRemoval}), restores them, and deletes them for good.
  *
@@ -285,9 +295,11 @@ export class Trash {
   }
 
   /** The dry run of {@link restore}, as far as the files go. */
-  async checkRestore(id: string, target?: RestoreTarget): Promise<void> {
-    await onStorage(`Cannot restore trash entry ${id}`, async () => {
-      await this.#restorable(id, await this.#claims.unclaimed(id), target);
+  async checkRestore(id: string, target?: RestoreTarget): Promise<ReturnedFiles> {
+    return await onStorage(`Cannot restore trash entry ${id}`, async () => {
+      const { info, files, free } = await this.#restorable(id, await this.#claims.unclaimed(id), target);
+      const paths = files.map(({ path }) => path);
+      return { info, back: [...paths, ...await this.#stayed(info, paths)], free };
     });
   }
 

@@ -179,17 +179,17 @@ export class DefinitionChecker {
       misnamed,
       warnings: [
         ...misnamed,
-        ...isInPool ? unlocked.map(({ field }) => fieldIssue(field, UNLOCKED_WARNING)) : [],
+        ...isInPool && !isRestored ? unlocked.map(({ field }) => fieldIssue(field, UNLOCKED_WARNING)) : [],
         ...this.#capacity(def, guestMiB),
         ...networks,
         ...isRestored || arrivesFrom ? [] : guestWarnings(def, old),
         ...isInPool ? [] : await namesakePoolWarnings(this.#o.storage.pools, def, old),
-        ...backupPoolWarnings(def, old, this.#o.storage.pools),
-        ...await cloudInitWarnings(this.#o, vm, def, old),
+        ...isRestored ? [] : backupPoolWarnings(def, old, this.#o.storage.pools),
+        ...isRestored ? [] : await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),
-        ...unreservedDisks(def, old, this.#o.storage.pools),
-        ...this.#o.wipesLuns ? [] : unwipedLuns(def, old),
+        ...isRestored ? [] : unreservedDisks(def, old, this.#o.storage.pools),
+        ...isRestored || this.#o.wipesLuns ? [] : unwipedLuns(def, old),
       ],
     };
   }

@@ -9,7 +9,7 @@ import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { EmptiedTrash, RestoredVm, TrashedVm, TrashUndo } from "../../model/api.gen.ts";
-import type { Mode } from "../../model/dry_run.ts";
+import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { errorDetail, errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
@@ -23,7 +23,7 @@ import type { SecretDefinitions } from "../../registry/secret_definitions.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { MachineState } from "../../storage/state_copies.ts";
 import { copyPath, isStateCopy, stateNames, statePartAt } from "../../storage/state_files.ts";
-import type { Trash } from "../../storage/trash.ts";
+import type { ReturnedFiles, Trash } from "../../storage/trash.ts";
 import type { TrashEntry, TrashOwner } from "../../storage/trash_entries.ts";
 import type { RestoreTarget, TrashInfo } from "../../storage/trash_info.ts";
 import { whyLocksMiss } from "../leases/lease_plan.ts";
@@ -31,12 +31,13 @@ import type { TrashUseCases, UndeleteOptions } from "../interfaces/use_cases.ts"
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import type { LinkedClones } from "../ownership/linked_clones.ts";
 import type { VmOwners } from "../ownership/vm_owners.ts";
-import { deletedState } from "./deleted_state.ts";
+import { type DeletedState, deletedState } from "./deleted_state.ts";
 import { Generations } from "./generations.ts";
 import {
   pathsForName,
   renamedXml,
   type Renaming,
+  type Undeletion,
   xmlWithLeftDisks,
   xmlWithoutNics,
   xmlWithTags,
@@ -88,13 +89,7 @@ export interface DeletedVmsOptions extends UndeletionOptions {
    * Defines a VM on this host, whose disks exist; with its passwords, if they are known. If its definition is
    * only recorded, it returns why. See Creations.redefine.
    */
-  readonly define: (
-    uuid: string,
-    xml: string,
-    secretXml?: string,
-    free?: readonly string[],
-    giveState?: () => Promise<undefined>,
-  ) => Promise<MessageLike | undefined>;
+  readonly define: (uuid: string, xml: string, undeletion?: Undeletion) => Promise<MessageLike | undefined>;
   /** The ids of this host's open changes, which may still add files to their entries in the trash. */
   readonly openChanges: () => Promise<readonly string[]>;
   readonly log: Logger;
@@ -110,6 +105,23 @@ interface UndeletePlan {
   readonly edited: (xml: string) => string;
   /** About the disks that it has left outside the trash. */
   readonly warnings?: readonly MessageLike[];
+}
+
+interface EntryPlan extends UndeletePlan {
+  readonly id: string;
+  /** The name under which its VM returns. */
+  readonly name: string;
+  /** Undefined unless it is a deleted VM. */
+  readonly own: DeletedState | undefined;
+}
+
+/** What becomes of the VM of an entry. */
+interface Return {
+  /** Its UUID if it is defined again, or empty. */
+  readonly vm: string;
+  readonly warnings: readonly MessageLike[];
+  /** Set if the files go back to their VM, even if that is only recorded. */
+  readonly succession?: Succession;
 }
 
 /**
@@ -154,25 +166,10 @@ export class DeletedVms implements TrashUseCases {
   }
 
   async restore(id: string, options: UndeleteOptions = {}): Promise<RestoredVm> {
-    const { trash, settle, users, owners, define, storage, log } = this.#o;
-    const entries = await trash.list();
-    const entry = entries.find((candidate) => candidate.id === id);
-    if (entry?.info !== undefined) await settle(entry.info.vm);
-    const plan = entry?.info && await this.#plan(entry, entry.info, options);
+    const { trash, owners, log } = this.#o;
+    const plan = await this.#planEntry(id, options);
     const uuid = plan?.uuid ?? "";
-    // Read before the claim, which renames the entry's directory.
-    const own = entry?.info?.xml === undefined
-      ? undefined
-      : await deletedState(storage, { ...entry, info: entry.info }, {
-        entries,
-        host: this.#o.hostUuid,
-        isRenewed: uuid !== entry.info.vm,
-      });
-    const warnings = [...plan?.warnings ?? []];
-    let vm = "";
-    /** Whether the files go back to their VM, even if that is only recorded. */
-    let isWholeVm = false;
-    let steps: Succession | undefined;
+    let returned: Return = { vm: "", warnings: [] };
     const attempt = crypto.randomUUID();
     let reclaimed: readonly string[] = [];
     // Another VM may name one of the paths. It must not start between the return of the file and the
@@ -183,74 +180,10 @@ export class DeletedVms implements TrashUseCases {
       reclaimed = free.filter((path) => !statePartAt(path) && !isSnapshotFile(path));
       await owners.reclaim(uuid, reclaimed, attempt);
     };
-    const restoring = trash.restore(
-      id,
-      async (info, back, free) => {
-        const lost = info.files.flatMap(({ path }) => back.includes(path) || statePartAt(path) ? [] : [path]);
-        const loss = msg`the trash does not have ${safe(lost.map(quoteIfNeeded).join(", "))} any more`;
-        if (lost.length > 0) warnings.push(loss);
-        if (info.xml === undefined || own === undefined || plan === undefined) return;
-        const holder = await this.#hostOf(uuid);
-        if (holder !== undefined) {
-          warnings.push(msg`VM "${info.name}" already exists, on host ${holder}, so it is not defined again`);
-          return;
-        }
-        // Another file may have the path by now, which does not belong to this VM.
-        if (lost.length > 0) {
-          throw new VirtxError("conflict", msg`${loss}, so VM "${info.name}" cannot be defined again`);
-        }
-        isWholeVm = true;
-        const edited = (xml: string) => {
-          const renamed = plan.edited(withoutLeases(xml));
-          return own.state.uefi && hasLocalVariables(renamed)
-            ? withVariablesFile(renamed, variablesPath(uuid))
-            : renamed;
-        };
-        // Each edit would draw other addresses for a VM with a new UUID.
-        const secretXml = uuid === info.vm ? await this.#secretOf(id, info.xml) : undefined;
-        const xml = edited(info.xml);
-        const others = await users(free, uuid);
-        const missedLocks = await whyLocksMiss(xml, storage.pools);
-        let isGiven = false;
-        const giveState = async () => {
-          const kept = await this.#giveState(
-            { vm: uuid, name: options.name ?? info.name },
-            xml,
-            own.state,
-            id,
-          );
-          if (kept) warnings.push(safe(kept));
-          isGiven = true;
-          return undefined;
-        };
-        steps = undeletion(this.#o, subjectOf(info.vm, info.xml), subjectOf(uuid, xml));
-        await steps.before();
-        const refusal = await define(uuid, xml, secretXml && edited(secretXml), free, giveState);
-        if (refusal === undefined) {
-          vm = uuid;
-          if (missedLocks) warnings.push(msg`${safe(missedLocks)}; move its disks with [virtx vm move-disk]`);
-          for (const [path, user] of others) {
-            warnings.push(
-              msg`disk "${path}" is also in the definition of ${user}, which cannot start with it: remove it there`,
-            );
-          }
-        } else warnings.push(refusal);
-        // What is only recorded is on the shared storage, without passwords.
-        const restored = refusal === undefined ? secretXml ?? info.xml : info.xml;
-        const locked = lockedScreensWarning(uuid, restored);
-        if (locked !== undefined) warnings.push(safe(locked));
-        warnings.push(...own.warnings.map(safe));
-        if (!isGiven) return;
-        // The VM has the files now, so nothing may fail any more.
-        const used = back.filter((path) => isStateCopy(path) && own.state[statePartAt(path) ?? "uefi"]);
-        await storage.states.remove(used).catch(unlessDefect(log, "cannot remove a copy of state", { vm }));
-        // Any host may register a VM that is only recorded, and takes the state from the mirror.
-        await storage.tpm.publish(tpmOf(uuid, xml)).catch(unlessDefect(log, "cannot mirror a TPM", { vm }));
-      },
-      prepare,
-      plan?.target,
-    );
-    const back = await restoring.catch(async (error) => {
+    const define = async (info: TrashInfo, back: readonly string[], free: readonly string[]) => {
+      if (plan) returned = await this.#return(plan, { info, back, free }, {});
+    };
+    const back = await trash.restore(id, define, prepare, plan?.target).catch(async (error) => {
       // If the records stay, they expire soon.
       await owners.release(uuid, reclaimed, attempt).catch((failure) =>
         logFailure(log, "warn", "cannot give back the disks of a VM that is not restored", failure, {
@@ -260,16 +193,115 @@ export class DeletedVms implements TrashUseCases {
       throw error;
     });
     await this.#forgetSecret(id);
+    const { vm, succession } = returned;
+    const warnings = [...returned.warnings];
     const files = back.filter((path) => !isStateCopy(path));
     if (plan) {
       warnings.push(...(await this.#keepUnused(plan.stored, back.filter(isStateCopy))).map(safe));
       warnings.push(...await this.#relink(plan));
     }
-    warnings.push(...(await this.#damages(files, entry?.info?.deletedAt ?? 0)).map(safe));
-    if (!isWholeVm) await this.#removeBitmaps(files);
-    if (vm !== "") warnings.push(...await steps?.after() ?? []);
+    warnings.push(...(await this.#damages(files, plan?.stored.deletedAt ?? 0)).map(safe));
+    if (succession === undefined) await this.#removeBitmaps(files);
+    if (vm !== "") warnings.push(...await succession?.after() ?? []);
     log.info("restored from the trash", { entry: id, vm: vm || undefined, files: files.join(", ") });
     return { vm, files, ...withListFields("warnings", warnings) };
+  }
+
+  /** The first half of {@link restore}. @returns its warnings */
+  async checkRestore(id: string, options: UndeleteOptions = {}): Promise<Message | undefined> {
+    const plan = await this.#planEntry(id, options);
+    const files = await this.#o.trash.checkRestore(id, plan?.target);
+    if (plan === undefined) return undefined;
+    const { vm, warnings, succession } = await onStorage(
+      `Cannot restore trash entry ${id}`,
+      () => this.#return(plan, files, DRY_RUN),
+    );
+    const losses = await succession?.check() ?? [];
+    return allWarnings([...warnings, ...vm === "" ? [] : losses]);
+  }
+
+  /** Undefined if there is no such entry, or if it is damaged. The trash then says so. */
+  async #planEntry(id: string, options: UndeleteOptions): Promise<EntryPlan | undefined> {
+    const { trash, settle, storage, hostUuid: host } = this.#o;
+    const entries = await trash.list();
+    const entry = entries.find((candidate) => candidate.id === id);
+    const { info } = entry ?? {};
+    if (entry === undefined || info === undefined) return undefined;
+    await settle(info.vm);
+    const plan = await this.#plan(entry, info, options);
+    // Read before the claim, which renames the entry's directory.
+    const own = info.xml === undefined
+      ? undefined
+      : await deletedState(storage, { ...entry, info }, { entries, host, isRenewed: plan.uuid !== info.vm });
+    return { ...plan, id, name: options.name ?? info.name, own };
+  }
+
+  /** Defines the VM of an entry whose files are back. A dry run only finds out what would become of it. */
+  async #return(plan: EntryPlan, { info, back, free }: ReturnedFiles, { isDryRun }: Mode): Promise<Return> {
+    const { users, define, storage, log } = this.#o;
+    const { id, uuid, own } = plan;
+    const warnings = [...plan.warnings ?? []];
+    const lost = info.files.flatMap(({ path }) => back.includes(path) || statePartAt(path) ? [] : [path]);
+    const loss = msg`the trash does not have ${safe(lost.map(quoteIfNeeded).join(", "))} any more`;
+    if (lost.length > 0) warnings.push(loss);
+    if (info.xml === undefined || own === undefined) return { vm: "", warnings };
+    const holder = await this.#hostOf(uuid);
+    if (holder !== undefined) {
+      warnings.push(msg`VM "${info.name}" already exists, on host ${holder}, so it is not defined again`);
+      return { vm: "", warnings };
+    }
+    // Another file may have the path by now, which does not belong to this VM.
+    if (lost.length > 0) {
+      throw new VirtxError("conflict", msg`${loss}, so VM "${info.name}" cannot be defined again`);
+    }
+    const edited = (xml: string): string => {
+      const renamed = plan.edited(withoutLeases(xml));
+      return own.state.uefi && hasLocalVariables(renamed)
+        ? withVariablesFile(renamed, variablesPath(uuid))
+        : renamed;
+    };
+    // Each edit would draw other addresses for a VM with a new UUID.
+    const secretXml = uuid === info.vm ? await this.#secretOf(id, info.xml) : undefined;
+    const xml = edited(info.xml);
+    const others = await users(free, uuid);
+    const missedLocks = await whyLocksMiss(xml, storage.pools);
+    let isGiven = false;
+    const giveState = async (): Promise<undefined> => {
+      const kept = await this.#giveState({ vm: uuid, name: plan.name }, xml, own.state, id);
+      if (kept) warnings.push(safe(kept));
+      isGiven = true;
+    };
+    const succession = undeletion(this.#o, subjectOf(info.vm, info.xml), subjectOf(uuid, xml));
+    if (!isDryRun) await succession.before();
+    const warn = (warning: MessageLike): void => void warnings.push(warning);
+    const refusal = await define(uuid, xml, {
+      secretXml: secretXml && edited(secretXml),
+      free,
+      giveState,
+      warn,
+      isDryRun,
+    });
+    const vm = refusal === undefined ? uuid : "";
+    if (refusal === undefined) {
+      if (missedLocks) warnings.push(msg`${safe(missedLocks)}; move its disks with [virtx vm move-disk]`);
+      for (const [path, user] of others) {
+        warnings.push(
+          msg`disk "${path}" is also in the definition of ${user}, which cannot start with it: remove it there`,
+        );
+      }
+    } else warnings.push(refusal);
+    // What is only recorded is on the shared storage, without passwords.
+    const locked = lockedScreensWarning(uuid, refusal === undefined ? secretXml ?? info.xml : info.xml);
+    if (locked !== undefined) warnings.push(safe(locked));
+    warnings.push(...own.warnings.map(safe));
+    if (isGiven) {
+      // The VM has the files now, so nothing may fail any more.
+      const used = back.filter((path) => isStateCopy(path) && own.state[statePartAt(path) ?? "uefi"]);
+      await storage.states.remove(used).catch(unlessDefect(log, "cannot remove a copy of state", { vm }));
+      // Any host may register a VM that is only recorded, and takes the state from the mirror.
+      await storage.tpm.publish(tpmOf(uuid, xml)).catch(unlessDefect(log, "cannot mirror a TPM", { vm }));
+    }
+    return { vm, warnings, succession };
   }
 
   /** For disks that return without a VM. Those with overlays are only of use to the VM that had them. */
@@ -437,17 +469,6 @@ export class DeletedVms implements TrashUseCases {
     await this.#forgetSecret(id);
     this.#o.log.info("the trash is emptied as asked", { entry: id });
     return info && { vm: info.vm, name: info.name };
-  }
-
-  async checkRestore(id: string, options: UndeleteOptions = {}): Promise<Message | undefined> {
-    const entry = (await this.#o.trash.list()).find((candidate) => candidate.id === id);
-    const plan = entry?.info && await this.#plan(entry, entry.info, options);
-    await this.#o.trash.checkRestore(id, plan?.target);
-    if (plan?.stored.xml === undefined) return undefined;
-    const restored = subjectOf(plan.uuid, plan.edited(plan.stored.xml));
-    if (await this.#hostOf(plan.uuid) !== undefined) return undefined;
-    const steps = undeletion(this.#o, subjectOf(plan.stored.vm, plan.stored.xml), restored);
-    return allWarnings([...plan.warnings ?? [], ...await steps.check()]);
   }
 
   async checkEmpty(id: string, { force }: { readonly force?: boolean | undefined }): Promise<void> {

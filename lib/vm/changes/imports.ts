@@ -13,7 +13,7 @@ import { UnreadableXml } from "../../domain_xml/xml/unreadable_xml.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { isHostFile } from "../../model/storage/disk_ref.ts";
-import { fieldIssue, VirtxError } from "../../model/error.ts";
+import { type FieldIssue, fieldIssue, VirtxError } from "../../model/error.ts";
 import { isKeptDisk } from "../../model/definition/kept.ts";
 import { isBelow, VARIABLES_ROOT, variablesPath } from "../../model/paths.ts";
 import { version2Advice } from "../../model/storage/qcow2_version.ts";
@@ -28,8 +28,6 @@ import {
   type VmImportOptions,
 } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
-import type { DiskClaims } from "../ownership/claims.ts";
-import type { CheckedDefinition, DefinitionChecker } from "./definition_check.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 import { baseOfClone } from "../ownership/linked_clones.ts";
@@ -51,29 +49,29 @@ export interface ImportsOptions {
   readonly inventory: Pick<Inventory, "vm" | "host">;
   readonly registry: Pick<Registry, "everywhere">;
   readonly shared: Pick<SharedDefinitions, "reachesOut">;
-  readonly claims: Pick<DiskClaims, "issues">;
   readonly remoteVms: Pick<RemoteVms, "obstacles">;
-  readonly checker: DefinitionChecker;
   readonly owners: Pick<DiskOwners, "find">;
 }
 
-/** What an import would do. */
-export interface ImportPlan extends Omit<ImportVerdict, "obstacles"> {
-  readonly obstacles: readonly DefinitionObstacle[];
+/** What `vm import` has read of a VM, and tells the user about it. */
+export interface ImportedDomain
+  extends Pick<ImportVerdict, "host" | "name" | "vm" | "vmname" | "keeps" | "changes"> {
+  readonly def: Vmdef;
   /** The definition with its passwords, and without. */
   readonly secretXml: string;
   readonly xml: string;
-  /** For a definition that is new on this host, the result of its check. */
-  readonly checked?: { readonly def: Vmdef; readonly definition: CheckedDefinition } | undefined;
+  /** For a file, the planner adds those of any new definition. */
+  readonly obstacles: readonly DefinitionObstacle[];
+  readonly warnings: readonly FieldIssue[];
 }
 
 /**
- * Plans how a VM of another tool becomes one of the cluster.
+ * Describes how a VM of another tool becomes one of the cluster.
  *
  * For a domain that this host's libvirt has, the import only records on the shared storage that it exists:
  * its definition, its host and its disks, so that other hosts know them and do not give them to other VMs.
  * libvirt's definition only changes for disks in adopted directories, and no disk is moved. A definition
- * from a file is defined anew, after the checks for untrusted definitions.
+ * from a file passes the checks for untrusted definitions, and is then a source of the planner for new VMs.
  */
 export class Imports {
   readonly #o: ImportsOptions;
@@ -83,7 +81,7 @@ export class Imports {
   }
 
   /** @throws VirtxError not_found: libvirt has no such domain; invalid: the file is not a definition */
-  async plan(uuid: string, options: VmImportOptions): Promise<ImportPlan> {
+  async read(uuid: string, options: VmImportOptions): Promise<ImportedDomain> {
     if (options.xml === "") return await this.#domain(uuid);
     try {
       return await this.#file(uuid, options);
@@ -98,8 +96,8 @@ export class Imports {
     await (await this.#o.hooks.adoption?.())?.adopt(uuid);
   }
 
-  /** Plans the import of a domain that this host's libvirt has. */
-  async #domain(uuid: string): Promise<ImportPlan> {
+  /** Checks the import of a domain that this host's libvirt has. */
+  async #domain(uuid: string): Promise<ImportedDomain> {
     const { hypervisor, owners, registry, monitor } = this.#o;
     const secretXml = await hypervisor.definitionWithSecrets(uuid);
     const known = (await hypervisor.domains()).find((domain) => domain.uuid === uuid);
@@ -154,7 +152,7 @@ export class Imports {
       ...this.#about(uuid, def.name),
       secretXml,
       xml,
-      fits: obstacles.length === 0,
+      def,
       keeps: [
         `its definition in libvirt, all ${adopted.length > 0 ? "but the paths below" : "of it"}${
           name === uuid ? "" : `, and its name there, ${name}`
@@ -181,27 +179,16 @@ export class Imports {
     };
   }
 
-  /** Plans the import of a definition from a file. */
+  /** Reads a definition from a file. */
   async #file(
     uuid: string,
-    { xml: given, newids, duplicateName, arrivesFrom, allowsMacvtap }: VmImportOptions,
-  ): Promise<ImportPlan> {
-    const { checker, claims, monitor } = this.#o;
+    { xml: given, newids, allowsMacvtap }: VmImportOptions,
+  ): Promise<ImportedDomain> {
+    const { monitor } = this.#o;
     const before = domainIdsOf(given);
     const secretXml = newids ? withFreshIds(given, uuid, variablesPath(uuid)) : withUuid(given, uuid);
     const { def, xml } = readable(secretXml, uuid);
     const written = disksOf(xml) ?? [];
-    const definition = await checker.check({
-      vm: uuid,
-      def,
-      old: undefined,
-      tag: uuid,
-      taken: claims.issues(uuid, def),
-      duplicateName,
-      arrivesFrom,
-      hasExisted: true,
-      mayBeBases: allDisks(def).map(({ path }) => path).filter((path) => !written.includes(path)),
-    });
     const way = before.isLive
       ? msg`the file is of a running guest: virsh dumpxml --inactive leaves out what that alone has`
       : msg`if you trust the file, use virsh define, then import the domain`;
@@ -212,14 +199,13 @@ export class Imports {
       field: "xml",
       ...withFields("message", msg`${message}; ${way}`),
     }));
-    const obstacles = [...await this.clashes(uuid, xml), ...definition.obstacles, ...reaching];
+    const obstacles = [...await this.clashes(uuid, xml), ...reaching];
     const isNamed = before.name !== uuid && !newids;
     return {
       ...this.#about(uuid, def.name),
       secretXml,
       xml,
-      checked: { def, definition },
-      fits: obstacles.length === 0,
+      def,
       keeps: [
         `all that the file says${isNamed ? `, its name in libvirt too, ${before.name}` : ""}`,
         ...diskLines(def),
@@ -237,7 +223,7 @@ export class Imports {
         ...ownedLines(def, written),
       ],
       obstacles,
-      warnings: definition.warnings,
+      warnings: [],
     };
   }
 

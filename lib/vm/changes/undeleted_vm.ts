@@ -12,7 +12,7 @@ import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { newNameProblem } from "../../model/definition/validate.ts";
 import type { Firmware } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
-import { joined, mention, msg, safe } from "../../model/message.ts";
+import { joined, mention, type MessageLike, msg, safe } from "../../model/message.ts";
 import { NAME_MAX } from "../../model/limits.ts";
 import { networkAddress } from "../../model/network_pool.ts";
 import { IMAGES_ROOT, isBelow, VARIABLES_ROOT } from "../../model/paths.ts";
@@ -29,8 +29,24 @@ import { isSameData } from "../../std/json.ts";
 import type { LeftDisks } from "./left_disks.ts";
 import { vmDirectory } from "../../model/definition/new_paths.ts";
 import type { Pools } from "../../storage/pools.ts";
+import type { Mode } from "../../model/dry_run.ts";
 
 type Paths = Readonly<Record<string, string>>;
+
+/** How a deleted VM returns. */
+export interface Undeletion extends Mode {
+  /** The definition with its passwords, if they are known. */
+  readonly secretXml?: string | undefined;
+  /**
+   * The paths that had no file before the disks were restored. If the definition of another VM has such a
+   * path, that VM never had the disk, and can no longer start with it. In a dry run they still have none.
+   */
+  readonly free?: readonly string[];
+  /** Gives the VM its UEFI variables and TPM state, once no other host can define it. */
+  readonly giveState?: () => Promise<undefined>;
+  /** Takes the warnings of its plan. */
+  readonly warn?: (warning: MessageLike) => void;
+}
 
 /**
  * The paths of a deleted VM's files for a new name, by the old ones. Each stays in its pool. If an

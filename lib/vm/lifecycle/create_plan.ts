@@ -28,7 +28,12 @@ import { provisioningWipes } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import { withNewDevices } from "../ownership/known_devices.ts";
-import { type CreateSourceOptions, openCreateSource, type SourcePlan } from "./create_sources.ts";
+import {
+  type CreateSource,
+  type CreateSourceOptions,
+  openCreateSource,
+  type SourcePlan,
+} from "./create_sources.ts";
 import { claimResources, collectInto, type Plan, type PlanMode, refusedPlan, warningsAbout } from "./plan.ts";
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { withIsolation } from "../../domain_xml/isolation.ts";
@@ -61,11 +66,12 @@ export interface CreateSteps {
   readonly wipes: ReturnType<typeof provisioningWipes> | undefined;
   /** Undefined unless the VM is a clone, or is restored from a backup. */
   readonly succession: Succession | undefined;
-  readonly source: Pick<SourcePlan, "runningOriginal" | "bringsTpm">;
+  readonly source: Pick<SourcePlan, "runningOriginal" | "bringsTpm" | "keepsVariables">;
 }
 
 /**
  * Plans a new VM. Needs its lock.
+ * @param given a source that the request cannot name; see defined_sources.ts
  * @throws VirtxError why the request's source or UUID cannot be used
  */
 export async function planCreate(
@@ -73,26 +79,21 @@ export async function planCreate(
   uuid: string,
   request: CreateRequest,
   mode: PlanMode,
+  given?: CreateSource,
 ): Promise<Plan<CreateSteps>> {
   const { storage, platform, checker } = o;
   const { duplicateName, arrivesFrom, replaces } = request;
-  const what = msg`create VM "${request.vmdef.name}"`;
+  const what = given?.what ?? msg`create VM "${request.vmdef.name}"`;
   const warnings: FieldIssue[] = [];
 
   await requireUnusedUuid(o, request, what);
-  const source = await openCreateSource(o, request, mode);
-  // A replica brings its user-data in its XML.
-  const requested = arrivesFrom ? withoutHiddenUserData(request.vmdef) : request.vmdef;
-  const userData = await planUserData(storage.tpm, requested, source.userData, {
-    isDryRun: mode.isDryRun,
-    control: collectInto(warnings, "vmdef.user_data"),
-  });
-  const identified = await identifyDisks(o, { vm: uuid, def: userData.def });
-  warnings.push(...identified.warnings);
-  const { arch } = o.monitor.context(identified.def.firmware);
-  const adapted = forArchitecture(identified.def, arch);
-  warnings.push(...adapted.warnings);
-  const vmdef = await platform.resolve(adapted.def, undefined, collectInto(warnings, "vmdef.cpudef.model"));
+  const source = given ?? await openCreateSource(o, request, mode);
+  const whole = source.definition;
+  const { vmdef, edit, obstacles: unidentified } = whole
+    ? { vmdef: request.vmdef, edit: (xml: string) => xml, obstacles: [] }
+    : await adaptRequest(o, { uuid, request, source, mode }, warnings);
+  const holding = (obstacles: readonly DefinitionObstacle[]): readonly DefinitionObstacle[] =>
+    obstacles.filter((obstacle) => !whole?.excuses?.(obstacle));
 
   // What a VM that is deleted first has is free for its successor, so that is checked under its UUID.
   const successor = replaces === undefined || !mode.isDryRun
@@ -109,14 +110,18 @@ export async function planCreate(
     duplicateName,
     arrivesFrom,
     hasExisted: source.hasExisted,
-    isConfirmed: !mode.isDryRun,
+    isConfirmed: !mode.isDryRun && !whole,
+    mayBeBases: whole?.mayBeBases,
+    isRestored: whole?.isRestored,
   });
   warnings.push(...checked.warnings, ...source.warnings?.(uuid, vmdef) ?? []);
   const obstacles = [
-    ...identified.obstacles,
-    ...checked.obstacles,
+    ...unidentified,
+    ...whole?.obstacles ?? [],
+    ...holding(checked.obstacles),
     ...misplacedDisks(request, checked.warnings),
   ];
+  const { arch } = o.monitor.context(vmdef.firmware);
   if (obstacles.length === 0) obstacles.push(...await architectureObstacles(storage, vmdef, arch));
   if (obstacles.length > 0) return refusedPlan(what, obstacles, warnings);
 
@@ -137,19 +142,25 @@ export async function planCreate(
         oldXml: undefined,
         newXml: withNewDevices(
           storage,
-          userData.edit(request.isolated ? withIsolation(newXml, Date.now()) : newXml),
+          edit(request.isolated ? withIsolation(newXml, Date.now()) : newXml),
         ),
-        provision,
+        ...whole && whole.secretXml !== sourced.xml &&
+          { secret: { newXml: withNewDevices(storage, whole.secretXml) } },
+        ...whole && { arrivesFrom },
+        provision: whole ? [] : provision,
         remove: new Map(),
         streams: request.streams,
         ifAltered: source.hasExisted || sourced.bringsVariables || arrivesFrom ? "warn" : "refuse",
         duplicateName,
-        confirm: async (recorded) =>
-          requireNone(await checker.taken(uuid, vmdef, undefined, checked.plan, [], { recorded }), what),
+        async confirm(recorded) {
+          const mayBeBases = whole ? undefined : [];
+          const taken = await checker.taken(uuid, vmdef, undefined, checked.plan, mayBeBases, { recorded });
+          requireNone(holding(taken), what);
+        },
         ...draft,
       };
     },
-    wipes: o.wipesLuns ? provisioningWipes(uuid, vmdef) : undefined,
+    wipes: o.wipesLuns && !whole ? provisioningWipes(uuid, vmdef) : undefined,
     succession: sourced.predecessor &&
       succession(o.associations, sourced.predecessor, { uuid, def, xml: sourced.xml }),
     source: sourced,
@@ -158,9 +169,45 @@ export async function planCreate(
     const hasNewVariables = !sourced.bringsVariables && !arrivesFrom;
     warnings.push(...await forecast(o.monitor, steps, hasNewVariables));
   }
-  const effects = await o.associations.effectsOf({ uuid, before: undefined, after: def });
+  const effects = whole?.hasOwnEffects
+    ? []
+    : await o.associations.effectsOf({ uuid, before: undefined, after: def });
   const startFailures = request.starts ? await o.startCheck.afterChange(uuid, sourced.xml) : [];
   return { what, steps, obstacles: [], warnings, effects, startFailures };
+}
+
+/** Completes the definition of a request for this host. @returns edit: puts its user-data into the XML */
+async function adaptRequest(
+  o: CreatePlanOptions,
+  { uuid, request, source, mode }: {
+    readonly uuid: string;
+    readonly request: CreateRequest;
+    readonly source: CreateSource;
+    readonly mode: PlanMode;
+  },
+  warnings: FieldIssue[],
+): Promise<
+  {
+    readonly vmdef: Vmdef;
+    readonly edit: (xml: string) => string;
+    readonly obstacles: readonly DefinitionObstacle[];
+  }
+> {
+  const { storage, platform } = o;
+  const { arrivesFrom } = request;
+  // A replica brings its user-data in its XML.
+  const requested = arrivesFrom ? withoutHiddenUserData(request.vmdef) : request.vmdef;
+  const userData = await planUserData(storage.tpm, requested, source.userData, {
+    isDryRun: mode.isDryRun,
+    control: collectInto(warnings, "vmdef.user_data"),
+  });
+  const identified = await identifyDisks(o, { vm: uuid, def: userData.def });
+  warnings.push(...identified.warnings);
+  const { arch } = o.monitor.context(identified.def.firmware);
+  const adapted = forArchitecture(identified.def, arch);
+  warnings.push(...adapted.warnings);
+  const vmdef = await platform.resolve(adapted.def, undefined, collectInto(warnings, "vmdef.cpudef.model"));
+  return { vmdef, edit: (xml) => userData.edit(xml), obstacles: identified.obstacles };
 }
 
 /** The generated paths that lead into a pool with the VM's name. `createRenumbering` then replaces them. */

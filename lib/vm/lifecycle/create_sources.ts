@@ -11,7 +11,7 @@ import { changesFirmware } from "../../model/definition/firmware.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
-import { msg, safe } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { type BackedUpDisk, restoredFrom } from "../../model/storage/backup.ts";
 import { isFromProxmox } from "../../model/storage/ova.ts";
 import { allDisks, isWritten, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
@@ -47,14 +47,36 @@ export interface CreateSourceOptions extends OriginalOptions {
 
 /** Supplies what a new VM gets in addition to its request. */
 export interface CreateSource {
+  /** The operation for messages, if that is no create. */
+  readonly what?: MessageLike;
   /** Whether the machine has run elsewhere, so that it may keep what a new one could not get yet. */
   readonly hasExisted?: boolean;
+  /** Set if it brings a whole domain XML. */
+  readonly definition?: WholeDefinition;
   readonly userData?: StoredUserData | undefined;
   /** Tells the disks where their content is, if their `source` alone does not. */
   withContents?(def: Vmdef): Vmdef;
   /** The warnings that hold even if the definition is refused. */
   warnings?(uuid: string, def: Vmdef): readonly FieldIssue[];
   plan(vm: NewVm): Promise<SourcePlan>;
+}
+
+/**
+ * A definition that virtxd does not build. The request has what was read from it, and is not adapted. Its
+ * disks exist, so none is created or wiped.
+ */
+export interface WholeDefinition {
+  /** With its passwords. */
+  readonly secretXml: string;
+  /** See DefinitionChecker.check. */
+  readonly mayBeBases: readonly string[];
+  readonly isRestored: boolean;
+  /** Whether the VM's effects are reported by whoever has supplied it. */
+  readonly hasOwnEffects: boolean;
+  /** Adds its own obstacles to those of the check. */
+  readonly obstacles?: readonly DefinitionObstacle[];
+  /** Whether an obstacle of the check does not hold for this VM. */
+  excuses?(obstacle: DefinitionObstacle): boolean;
 }
 
 /** A VM whose definition has passed the checks. */
@@ -84,6 +106,8 @@ export interface SourcePlan {
   readonly bringsVariables?: boolean;
   /** Whether the VM may get a TPM whose keys are sealed to its present UEFI variables. */
   readonly bringsTpm?: boolean;
+  /** Whether its UEFI variables must stay as they are, even if their keys are outdated. */
+  readonly keepsVariables?: boolean;
   /** See CreateSteps.stage. */
   stage(staging: AsyncDisposableStack, control?: OperationControl): Promise<Draft>;
 }

@@ -1,28 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../diagnostics/log.ts";
-import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
-import { plainIssue, VirtxError } from "../../model/error.ts";
+import { VirtxError } from "../../model/error.ts";
 import { SHARED_ROOT } from "../../model/paths.ts";
 import type { OvaChoice, OvaExport, OvaProposal } from "../../model/storage/ova.ts";
-import {
-  allDisks,
-  type ImportVerdict,
-  namedDisks,
-  ownsStorage,
-  type Vmdef,
-  type VmImportOptions,
-} from "../../model/vm.ts";
-import { allWarnings, joinedMessages, type MessageLike, msg, safe } from "../../model/message.ts";
+import type { ImportVerdict, Vmdef, VmImportOptions } from "../../model/vm.ts";
+import { allWarnings, joinedMessages, messageAt, type MessageLike, msg, safe } from "../../model/message.ts";
 import type { Clock } from "../../std/clock.ts";
 import type { LunWipes } from "../luns/lun_wipes.ts";
-import type { Effect } from "../../model/effect.ts";
-import { reportEffects } from "../operations/effect_reports.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
-import { withNewDevices } from "../ownership/known_devices.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import {
   type CreatePlanOptions,
@@ -31,16 +20,17 @@ import {
   planCreate,
   requireUnusedUuid,
 } from "./create_plan.ts";
-import { type Plan, reportPlan, requireSteps, warningText } from "./plan.ts";
-import type { ChangePlan } from "../changes/change_plan.ts";
+import { findingsOf, type Plan, type PlanMode, reportPlan, requireSteps, warningText } from "./plan.ts";
 import type { Changes } from "../changes/changes.ts";
-import type { CheckedDefinition } from "../changes/definition_check.ts";
+import type { ImportedDomain } from "../changes/imports.ts";
+import { fileImport, undeletedVm } from "./defined_sources.ts";
+import type { Undeletion } from "../changes/undeleted_vm.ts";
 import { secureBoot } from "../changes/firmware_change.ts";
 import { type DefinitionObstacle, requireNone } from "../changes/obstacles.ts";
-import { type Equipment } from "../../host/equipment.ts";
-import { type Inventory } from "../../cluster/inventory/inventory.ts";
+import type { Equipment } from "../../host/equipment.ts";
+import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
-import { type HostMonitor } from "../../host/monitor.ts";
+import type { HostMonitor } from "../../host/monitor.ts";
 
 /** Dependencies of {@link Creations}. */
 export interface CreationsOptions extends CreatePlanOptions {
@@ -111,7 +101,7 @@ export class Creations {
     if (source.runningOriginal) await (await liveClones()).apply(source.runningOriginal, change, control);
     else await changes.apply(change, control);
     await vms.refresh(change.vm);
-    await this.#prepareSecureBoot(change.vm, def, !source.bringsTpm, control);
+    if (!source.keepsVariables) await this.#prepareSecureBoot(change.vm, def, !source.bringsTpm, control);
   }
 
   /** @param isUnsealed see prepareVariables */
@@ -157,32 +147,19 @@ export class Creations {
   }
 
   async import(options: VmImportOptions, uuid: string, control?: OperationControl): Promise<string> {
-    const { vms, work, imports, claims, log } = this.#o;
+    const { work, log } = this.#o;
     const verb = importVerb(options);
     this.#requireHere(verb, options.host);
     return await work.onStorage(uuid, verb, async () => {
-      const { xml, secretXml, checked, obstacles, vmname } = await imports.plan(uuid, options);
-      const named = msg`import VM "${vmname}"`;
-      requireNone(obstacles, named);
-      const effects = await this.#importEffects(uuid, options, checked?.def);
-      if (checked === undefined) {
-        await this.#adopt(uuid, xml, verb);
-        await imports.adoptDisks(uuid);
-      } else {
-        using claim = claims.take(uuid, checked.def);
-        requireNone(claim.issues.map((issue) => ({ ...issue, code: "disk_in_use" })), named);
-        const { duplicateName, arrivesFrom } = options;
-        await this.#define(
-          uuid,
-          { xml, secretXml, duplicateName, arrivesFrom, ...checked },
-          String(named),
-          control,
-        );
-        if (!arrivesFrom) await this.#prepareSecureBoot(uuid, checked.def, false, control);
-      }
-      await vms.refresh(uuid);
-      reportEffects(effects);
-      log.info("VM imported", { vm: uuid, name: vmname, from: checked === undefined ? "libvirt" : "a file" });
+      using held = new DisposableStack();
+      const { domain, plan } = await this.#planImport(uuid, options, { held });
+      await requireSteps(plan)(control);
+      reportPlan(plan, control);
+      log.info("VM imported", {
+        vm: uuid,
+        name: domain.vmname,
+        from: options.xml === "" ? "libvirt" : "a file",
+      });
       return uuid;
     });
   }
@@ -191,90 +168,74 @@ export class Creations {
     const verb = importVerb(options);
     this.#requireHere(verb, options.host);
     return await this.#o.work.onStorage(uuid, verb, async () => {
-      const plan = await this.#o.imports.plan(uuid, options);
-      const { host, name, vm, vmname, fits, keeps, changes, warnings } = plan;
-      const obstacles = plan.obstacles.map(plainIssue);
-      const effects = fits ? await this.#importEffects(uuid, options, plan.checked?.def) : [];
-      return { host, name, vm, vmname, fits, keeps, changes, obstacles, warnings, effects };
+      const { domain: { vm, vmname, keeps, changes }, plan } = await this.#planImport(uuid, options, DRY_RUN);
+      return { ...this.#o.checker.verdict(findingsOf(plan)), vm, vmname, keeps, changes };
     });
   }
 
-  /**
-   * Only for a definition from a file. Selectors already apply to a domain that libvirt has, and a VM from a
-   * remote is compared with what it had there.
-   */
-  async #importEffects(
+  async #planImport(
     uuid: string,
-    { arrivesFrom }: VmImportOptions,
-    def: Vmdef | undefined,
-  ): Promise<readonly Effect[]> {
-    if (def === undefined || arrivesFrom) return [];
-    return await this.#o.associations.effectsOf({ uuid, before: undefined, after: def });
+    options: VmImportOptions,
+    mode: PlanMode,
+  ): Promise<
+    { readonly domain: ImportedDomain; readonly plan: Plan<(control?: OperationControl) => Promise<void>> }
+  > {
+    const domain = await this.#o.imports.read(uuid, options);
+    if (options.xml === "") {
+      // libvirt has it, so nothing is defined, and selectors already apply to it.
+      const { obstacles, warnings, vmname, xml } = domain;
+      const steps = obstacles.length === 0 ? () => this.#adopt(uuid, xml) : undefined;
+      return { domain, plan: { what: msg`import VM "${vmname}"`, steps, obstacles, warnings, effects: [] } };
+    }
+    const { request, source } = fileImport(domain, options);
+    const { steps, ...plan } = await planCreate(this.#o, uuid, request, mode, source);
+    return { domain, plan: { ...plan, steps: steps && ((control) => this.#apply(steps, control)) } };
   }
 
   /**
-   * Defines a deleted VM again from its old definition. Its disks exist already. If this host must not or
-   * cannot use the definition, the definition is only recorded on the shared storage: an error would leave
-   * the disks in the trash, which deletes them after a while.
-   * @param secretXml the definition with its passwords, if they are known
-   * @param free the paths that had no file before the disks were restored. If the definition of another VM
-   * has such a path, that VM never had the disk, and can no longer start with it.
-   * @param giveState gives the VM its UEFI variables and TPM state, once no other host can define it
+   * Defines a deleted VM again from its old definition. Its disks exist already, except in a dry run. If this
+   * host must not or cannot use the definition, the definition is only recorded on the shared storage: an
+   * error would leave the disks in the trash, which deletes them after a while.
    * @returns why the VM is not defined, with the command that defines it; undefined if it is defined
    * @throws VirtxError conflict: another VM has one of the disks, another host has the VM, or the definition
    * belongs to another VM; storage
    */
-  async redefine(
-    uuid: string,
-    xml: string,
-    secretXml = xml,
-    free: readonly string[] = [],
-    giveState?: () => Promise<undefined>,
-  ): Promise<MessageLike | undefined> {
-    const { hypervisor, registry, vms, work, shared, claims, owners, log } = this.#o;
+  async redefine(uuid: string, xml: string, undeletion: Undeletion = {}): Promise<MessageLike | undefined> {
+    const { hypervisor, registry, work, shared, owners, log } = this.#o;
+    const { isDryRun, giveState, warn } = undeletion;
     // Checks only that it is the definition of this VM. Whether it may be used is decided below.
     shared.require(xml, { vm: uuid, from: "trash", known: xml });
-    const { def } = parseDomainXml(xml);
-    const verb = `define VM "${def.name}" again`;
-    const define = work.editing(uuid, async () => {
+    const { request, source, returning, ownDisksInUse } = undeletedVm(xml, undeletion);
+    const { name } = request.vmdef;
+    const define = async (): Promise<MessageLike | undefined> => {
       if (await hypervisor.definition(uuid).catch(ignoreNotFound) !== undefined) {
-        return msg`VM "${def.name}" already exists, so it is not defined again`;
+        return msg`VM "${name}" already exists, so it is not defined again`;
       }
-      using claim = claims.take(uuid, def);
-      const mayBeBases = allDisks(def).map(({ path }) => path); // the VM had them when it was deleted
-      const definition = await this.#o.checker.check({
-        vm: uuid,
-        def,
-        old: undefined,
-        tag: uuid,
-        taken: claim.issues,
-        duplicateName: true,
-        mayBeBases,
-        isRestored: true,
-      });
-      const back = namedDisks(def).filter(([, { path }]) => free.includes(path));
-      const named = back.map(([name]) => `${name}.path`);
-      const refusal = await this.#refusal(uuid, xml, unlessIn(named, definition.obstacles));
-      if (refusal !== undefined) {
-        // The VM is not defined here, so nothing would keep another VM from starting with one of its disks.
-        requireNone(ownDisksInUse(def, definition), verb);
+      using held = new DisposableStack();
+      const plan = await planCreate(this.#o, uuid, request, isDryRun ? DRY_RUN : { held }, source);
+      const reason = await this.#refusal(uuid, xml, plan.obstacles);
+      if (reason === undefined) {
+        for (const warning of plan.warnings) warn?.(messageAt(warning, "message"));
+        if (isDryRun) return undefined;
+        await owners.reclaim(uuid, returning);
+        await this.#apply(requireSteps(plan));
+        log.info("VM defined again", { vm: uuid, name });
+        return undefined;
+      }
+      // The VM is not defined here, so nothing would keep another VM from starting with one of its disks.
+      requireNone(ownDisksInUse, plan.what);
+      if (!isDryRun) {
         await giveState?.();
         await registry.write(uuid, xml, { isTrusted: shared.reachesOut(xml).length === 0 });
-        log.warn("a deleted VM is recorded, but not defined", {
-          vm: uuid,
-          name: def.name,
-          reason: String(refusal),
-        });
-        return msg`VM "${def.name}" is not defined again: ${refusal}`;
+        log.warn("a deleted VM is recorded, but not defined", { vm: uuid, name, reason: String(reason) });
       }
-      await owners.reclaim(uuid, back.map(([, { path }]) => path));
-      const planned = { xml, secretXml, def, definition, named, duplicateName: true };
-      await this.#define(uuid, { ...planned, complete: giveState }, verb);
-      await vms.refresh(uuid);
-      log.info("VM defined again", { vm: uuid, name: def.name });
-      return undefined;
-    });
-    return await work.exclusively(uuid, verb, define);
+      return msg`VM "${name}" is not defined again: ${reason}`;
+    };
+    return await work.exclusively(
+      uuid,
+      `define VM "${name}" again`,
+      isDryRun ? define : work.editing(uuid, define),
+    );
   }
 
   /** Why virtxd does not define a deleted VM again, and how to do it. Undefined if there is no obstacle. */
@@ -301,47 +262,13 @@ export class Creations {
   }
 
   /** Records that this host has a VM that its libvirt has already, and that the VM's disks belong to it. */
-  async #adopt(uuid: string, xml: string, verb: string): Promise<void> {
-    const { holders, owners, registry } = this.#o;
-    await holders.require(uuid, verb);
+  async #adopt(uuid: string, xml: string): Promise<void> {
+    const { holders, owners, registry, imports, vms } = this.#o;
+    await holders.require(uuid, "import");
     await owners.take(uuid, disksOf(xml) ?? []);
     await registry.write(uuid, xml);
-  }
-
-  /** Defines a VM from a definition that virtxd did not make. Its disks exist already. */
-  async #define(
-    uuid: string,
-    { xml, secretXml, def, definition, duplicateName, arrivesFrom, named = [], complete }: {
-      readonly xml: string;
-      readonly secretXml: string;
-      readonly def: Vmdef;
-      readonly definition: CheckedDefinition;
-      readonly duplicateName: boolean | undefined;
-      readonly arrivesFrom?: string | undefined;
-      /** Fields of disks whose paths may also be in definitions of other VMs. */
-      readonly named?: readonly string[];
-      readonly complete?: ChangePlan["complete"] | undefined;
-    },
-    verb: string,
-    control?: OperationControl,
-  ): Promise<void> {
-    await this.#o.changes.apply({
-      op: "create",
-      vm: uuid,
-      oldXml: undefined,
-      newXml: withNewDevices(this.#o.storage, xml),
-      ...(xml !== secretXml && { secret: { newXml: withNewDevices(this.#o.storage, secretXml) } }),
-      provision: [],
-      duplicateName,
-      arrivesFrom,
-      ...complete && { complete },
-      remove: new Map(),
-      confirm: async () =>
-        requireNone(
-          unlessIn(named, await this.#o.checker.taken(uuid, def, undefined, definition.plan)),
-          safe(verb),
-        ),
-    }, control);
+    await imports.adoptDisks(uuid);
+    await vms.refresh(uuid);
   }
 
   #requireHere(verb: string, host: string): void {
@@ -351,20 +278,6 @@ export class Creations {
       msg`Cannot ${safe(verb)}: host ${host} is not known or not active`,
     );
   }
-}
-
-/** Removes the obstacles which say that another VM has the disk in one of these fields. */
-function unlessIn(
-  fields: readonly string[],
-  obstacles: readonly DefinitionObstacle[],
-): readonly DefinitionObstacle[] {
-  return obstacles.filter(({ code, field }) => code !== "disk_in_use" || !fields.includes(field));
-}
-
-/** The obstacles which say that another VM has the path of a managed disk that was restored with this VM. */
-function ownDisksInUse(def: Vmdef, { obstacles }: CheckedDefinition): readonly DefinitionObstacle[] {
-  const own = namedDisks(def).filter(([, disk]) => ownsStorage(disk)).map(([field]) => `${field}.path`);
-  return obstacles.filter(({ code, field }) => code === "disk_in_use" && own.includes(field));
 }
 
 function importVerb({ xml }: VmImportOptions): string {

@@ -12,6 +12,7 @@
  * | Operation | Planner                | Sources                            | Applied by         |
  * | --------- | ---------------------- | ---------------------------------- | ------------------ |
  * | create    | create_plan.ts         | request, clone, backup, foreign VM | creations.ts       |
+ * |           |                        | domain XML, trash                  |                    |
  * | update    | update_plan.ts         | request, backup, undo, revert      | updates.ts         |
  * | delete    | delete_plan.ts         |                                    | deletions.ts       |
  * | start     | ../guest/start_plan.ts |                                    | ../guest/guests.ts |

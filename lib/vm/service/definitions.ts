@@ -63,9 +63,7 @@ export function createDefinitionParts(
     inventory,
     registry,
     shared,
-    claims,
     owners,
-    checker,
     remoteVms,
   });
   const details = new VmDetails({

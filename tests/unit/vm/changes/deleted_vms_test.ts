@@ -193,8 +193,9 @@ Deno.test("a VM gets its disk back although another one has its path by now, whi
 
   await hypervisor.define(named("52:54:00:00:00:02"));
   await monitor.refresh(other);
-  const { vm, files, warnings } = await deleted.restore(id);
+  const { vm, files, warnings: [noBridge, ...warnings] } = await deleted.restore(id);
   assert.deepEqual([vm, files, warnings.length], [uuid, [PATH], 1]);
+  assert.match(noBridge ?? "", /cannot start here: there is no bridge "br0"/);
   const isAlsoIn = new RegExp(`^disk "${PATH}" is also in the definition of VM "other" \\(${other}\\)`);
   assert.match(warnings.join(), isAlsoIn);
   await assert.rejects(vms.boot(other, { cloud_init: [] }), { message: /belongs to VM "web"/ });

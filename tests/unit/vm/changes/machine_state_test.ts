@@ -242,7 +242,7 @@ Deno.test("a deleted VM comes back under another name beside its successor", asy
   const id = await win.remove();
   await win.recreate();
   await win.write("second");
-  for (const name of ["win", "../up", "ci", ""]) {
+  for (const name of ["win", "../up", ""]) {
     await assert.rejects(trash.restore(id, { name }), VirtxError);
   }
   await trash.checkRestore(id, { name: "old" });
