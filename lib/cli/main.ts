@@ -108,7 +108,9 @@ async function run(command: Command, given: Input, call: Call, catalogue: Catalo
     const { run } = await command.load();
     const showEffects = (): void => {
       const { predicted, actual } = printer.effects;
-      if (!input.flag("quiet")) printer.effects.show(err, (input.flag("dry-run") ? predicted : actual).items);
+      if (!input.flag("quiet")) {
+        printer.effects.show(err, (input.flag("dry-run") || input.flag("check") ? predicted : actual).items);
+      }
     };
     const code = await run(context, input).finally(showEffects).catch(async (error) => {
       await printer.finish(false); // what was done before the failure

@@ -5,13 +5,13 @@ import { ifAnswered } from "../../client/optional.ts";
 import type { VmItem } from "../../client/vms.ts";
 import type { MigrationVerdict } from "../../model/api.gen.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
-import { COLD_MIGRATION, type Vmdef } from "../../model/vm.ts";
+import { COLD_MIGRATION, type Vmdef, type VmMigrateOptions } from "../../model/vm.ts";
 import { chosenHost } from "../../placement/host_choice.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import { migrating } from "./migration.ts";
 import type { Outcome } from "./outcome.ts";
 import { tryWorkflow } from "./workflow.ts";
-import { mayLackMemory, startPlaced } from "../../placement/placed_start.ts";
+import { mayLackMemory, startPlaced, type StartRequests } from "../../placement/placed_start.ts";
 import type { BatchedChange } from "./batch_task.ts";
 
 /** See {@link chosenHost}. Undefined also if the server cannot rank hosts. */
@@ -43,25 +43,48 @@ export function placed(start: Change, hostName: Finder["hostName"], pinned?: str
   };
 }
 
-/**
- * Starts a VM without a batch; see {@link startPlaced}.
- * @param pinned the UUID of the host on which it must start
- * @param isTight whether other starts may have taken the memory that the list of hosts shows
- */
+/** Where a VM may start. */
+export interface StartTarget {
+  readonly directory: Finder;
+  /** The UUID of the host on which it must start. */
+  readonly pinned: string | undefined;
+  /** Whether other starts may have taken the memory that the list of hosts shows. */
+  readonly isTight?: boolean;
+}
+
+/** Chooses among the requests of a start or of its dry run; see {@link startPlaced}. */
+export async function placeStart<Result>(
+  cluster: Cluster,
+  vm: VmItem,
+  { directory, pinned, isTight }: StartTarget,
+  requests: Omit<StartRequests<Result>, "rank">,
+): Promise<Result> {
+  if (!OFF.includes(vm.runstate)) return await requests.start();
+  const own = directory.hosts.find(({ uuid }) => uuid === vm.host);
+  return await startPlaced(
+    { own: vm.host, pinned, isTight: isTight || own !== undefined && mayLackMemory(own, vm.memory ?? 0) },
+    {
+      ...requests,
+      rank: async () => (await cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid })).items,
+    },
+  );
+}
+
+/** The migration that precedes a start on another host. */
+export function moveBody(start: Change, host: string): VmMigrateOptions {
+  return { ...COLD_MIGRATION, host, ...Object(start.body).ignore_memory === true && { ignore_memory: true } };
+}
+
+/** Starts a VM without a batch. */
 export async function startSomewhere(
   vm: VmItem,
   start: Change,
-  { directory, pinned, isTight }: {
-    readonly directory: Finder;
-    readonly pinned: string | undefined;
-    readonly isTight?: boolean;
-  },
+  target: StartTarget,
   options: ChangeOptions,
 ): Promise<Outcome> {
   const waiting = { ...options, noWait: false };
-  const override = Object(start.body).ignore_memory === true && { ignore_memory: true };
   const move = async (host: string) => {
-    const change = migrating(vm, { ...COLD_MIGRATION, host, ...override }, directory.hostName);
+    const change = migrating(vm, moveBody(start, host), target.directory.hostName);
     const whole = await tryWorkflow(
       { ...change, body: { ...Object(change.body), start: start.body ?? {} } },
       waiting,
@@ -74,15 +97,9 @@ export async function startSomewhere(
     const started = hasStart ? { ...moved, said: start.done(undefined, "") } : await carryOut(start, options);
     return { ...started, said: `${moved.said}, and ${started.said}` };
   };
-  if (!OFF.includes(vm.runstate)) return await carryOut(start, options);
-  const own = directory.hosts.find(({ uuid }) => uuid === vm.host);
-  const begun = await startPlaced<Outcome | Awaited<ReturnType<typeof move>>>(
-    { own: vm.host, pinned, isTight: isTight || own !== undefined && mayLackMemory(own, vm.memory ?? 0) },
-    {
-      start: () => carryOut(start, options),
-      moveAndStart: move,
-      rank: async () => (await options.cluster.call("GET /vms/{uuid}/placement", { uuid: vm.uuid })).items,
-    },
-  );
+  const begun = await placeStart<Outcome | Awaited<ReturnType<typeof move>>>(options.cluster, vm, target, {
+    start: () => carryOut(start, options),
+    moveAndStart: move,
+  });
   return "moved" in begun ? await startAfter(begun) : begun;
 }

@@ -34,7 +34,7 @@ export function prefixGuard(
   if (isOldWay && !input.flag("storage")) return announce;
   if (input.flag("yes") || input.flag("force")) return undefined;
 
-  const isHarmless = safety === "harmless" || input.flag("dry-run") ||
+  const isHarmless = safety === "harmless" || input.flag("dry-run") || input.flag("check") ||
     (noun === "host" && verb === "drain" && input.flag("status"));
   if (isHarmless) return () => {};
   if (safety === "confirming") return announce;

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Command } from "../core/command.ts";
+import type { Command, Flag } from "../core/command.ts";
 import { SELECTOR_FLAG } from "./common.ts";
+
+export const CHECK_FLAG: Flag = {
+  name: "check",
+  summary: "Like --dry-run, but also fail if the change would be refused",
+};
 
 /** Gives a command with --selector a --dry-run that previews the selection, unless it has its own. */
 export function withDryRun(command: Command): Command {

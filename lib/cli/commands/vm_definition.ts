@@ -6,6 +6,7 @@ import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
 import { FORCE_AFTER_FLAG, FORCE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
 import { MACHINE_FLAGS } from "./hardware.ts";
+import { CHECK_FLAG } from "./dry_run.ts";
 
 const FILE_FLAG: Flag = {
   name: "file",
@@ -649,7 +650,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       FORCE_FLAG,
       SELECTOR_FLAG,
       YES_FLAG,
-      { name: "dry-run", summary: "Only show which VMs would be deleted" },
+      { name: "dry-run", summary: "Only show which VMs would be deleted, and what would refuse that" },
+      CHECK_FLAG,
       ...WAIT_FLAGS,
     ],
     examples: [

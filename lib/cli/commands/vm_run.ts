@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Command, Flag } from "../core/command.ts";
 import { FORCE_AFTER_FLAG, FORCE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import { CHECK_FLAG } from "./dry_run.ts";
 
 const PARALLEL: Flag = {
   name: "parallel",
@@ -50,6 +51,8 @@ export const VM_RUN_COMMANDS: readonly Command[] = [
       { name: "ignore-memory", summary: "Start them even if no host has the memory (admin)" },
       ...BULK,
       ...WAIT_FLAGS,
+      { name: "dry-run", summary: "Only list the selected VMs, and what would refuse their start" },
+      CHECK_FLAG,
     ],
     examples: [
       { command: "virtx vm start web1", summary: "Start web1" },

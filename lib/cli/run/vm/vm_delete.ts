@@ -33,6 +33,7 @@ import { sanitize } from "../../output/sanitize.ts";
 import { sizeOf } from "../../output/units.ts";
 import { vmListView } from "../../views/vm_list.ts";
 import { deletionWarning, showWarnings } from "../../changes/preview.ts";
+import { checkCode, isPreview, showRefusals } from "../../changes/refusals.ts";
 
 const HOUR_MS = 3_600_000;
 /** The most VMs whose disks are listed. */
@@ -58,14 +59,20 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
   if (vms.length === 0) return ExitCode.ok;
   const now = input.flag("now");
-  const fates = deletestorage || input.flag("dry-run")
+  const fates = deletestorage || isPreview(input)
     ? await fatesOf(cluster, vms, input)
     : new Map<string, Fate>();
-  if (input.flag("dry-run")) {
+  if (isPreview(input)) {
     const view = vmListView({ hostName, now: context.now() });
     const record = (vm: VmItem) => ({ ...view.record(vm), ...fates.get(vm.uuid) });
     await context.printer.list({ ...view, record }, vms);
-    return await tryOut(context, vms, fates, { deletestorage, wipe, wiperate, stop, ...now && { now } });
+    return await tryOut(context, input, vms, fates, {
+      deletestorage,
+      wipe,
+      wiperate,
+      stop,
+      ...now && { now },
+    });
   }
   const yes = input.flag("yes");
   const hosts = deletestorage && (now || !yes) ? [...new Set(vms.map(({ host }) => host))] : [];
@@ -146,42 +153,42 @@ async function fatesOf(
   return fates;
 }
 
-/** Lists the disks of a dry run, and asks the hosts whether they could delete them. */
+/** Lists the disks of a dry run, and asks the hosts whether they could delete the VMs. */
 async function tryOut(
   context: Context,
+  input: Input,
   vms: readonly VmItem[],
   fates: ReadonlyMap<string, Fate>,
   body: BodyOf<"DELETE /vms/{uuid}">,
 ): Promise<ExitCode> {
   const cluster = await context.cluster();
-  let code: ExitCode = ExitCode.ok;
-  for (const { uuid, name, runstate } of vms) {
-    const say = (text: string) => context.err.line(sanitize(`${name}: ${text}`));
-    const fate = context.options.quiet ? undefined : fates.get(uuid);
+  const { quiet } = context.options;
+  const isPlain = !body?.deletestorage && !body?.stop;
+  const protectedVms = new Set<string>();
+  const refusals = await showRefusals(context, vms, async ({ uuid, runstate }, say) => {
+    const fate = quiet ? undefined : fates.get(uuid);
     if (fate && body?.stop && !OFF.includes(runstate)) say("would stop its guest");
     for (const path of fate?.deleteddisks ?? []) say(`would delete ${path}`);
     for (const path of fate?.keptdisks ?? []) say(`would keep ${path}`);
-    const isPlain = !body?.deletestorage && !body?.stop;
+    const { tag, def } = await cluster.vm(uuid);
+    // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
+    if (!tag) return;
+    if (def.deletion_protection) protectedVms.add(uuid);
     try {
-      const read = isPlain ? await ifAnswered(cluster.vm(uuid)) : await cluster.vm(uuid);
-      // A host of the prototype has no tags. It would ignore dry_run and delete the VM.
-      if (!read?.tag) continue;
-      if (isPlain && !read.def.deletion_protection) {
-        const losses = context.options.quiet ? "" : await deletionWarning(cluster, uuid, body);
-        if (losses) say(losses);
-        continue;
-      }
-      const { headers } = await cluster.dryRun(requestFor("DELETE /vms/{uuid}", { uuid, body }));
-      const warning = warningIn(headers);
-      if (warning !== "") say(warning);
+      const warning = warningIn(
+        (await cluster.dryRun(requestFor("DELETE /vms/{uuid}", { uuid, body }))).headers,
+      );
+      if (warning !== "" && !(quiet && isPlain)) say(warning);
     } catch (error) {
-      if (!(error instanceof VirtxError)) throw error;
-      if (lacksWorkflow(error)) continue;
-      say(`would be refused: ${error.message}`);
-      code = ExitCode.refused;
+      if (lacksWorkflow(error)) return;
+      const losses = isPlain && !quiet ? await deletionWarning(cluster, uuid, body) : undefined;
+      if (losses) say(losses);
+      throw error;
     }
-  }
-  return code;
+  });
+  if (input.flag("check")) return checkCode(vms, refusals);
+  // Scripts use a plain dry run to list the selected VMs, also those that still run.
+  return refusals.keys().some((uuid) => !isPlain || protectedVms.has(uuid)) ? ExitCode.refused : ExitCode.ok;
 }
 
 /** Lists the disks that will be deleted. */
