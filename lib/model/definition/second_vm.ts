@@ -151,13 +151,14 @@ export function withNewFiles(
   def: Vmdef,
   all: readonly Disk[],
   pool: string | undefined,
+  nameInPaths: string = def.name,
   reserved: readonly string[] = [],
 ): Vmdef {
   const taken = new Set<string>();
   const [osdisk = def.osdisk, ...disks] = all.map((disk) => {
     if (!isWritten(disk) && disk.backup === undefined) return shared(disk);
     const others = new Set([...taken, ...reserved.filter((path) => path !== disk.path)]);
-    const path = newPath(disk, def.name.replaceAll("/", "-"), others, pool);
+    const path = newPath(disk, nameInPaths, others, pool);
     if (path === undefined) {
       throw new VirtxError("invalid", safe(`No directory can have the name ${JSON.stringify(def.name)}`));
     }

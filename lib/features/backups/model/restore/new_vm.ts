@@ -55,7 +55,9 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     : withOwnIdentity(inherited(vmdef, "copy"), name);
   // In the VM's older files, a path must not come to mean another of its disks.
   const formerPaths = name === undefined ? disksOfThen(backup).map(({ path }) => path) : [];
-  const placed = withNewFiles(own, disks, choice.pool, formerPaths);
+  // Another tool may have given the VM a name with a slash. A new name cannot have one.
+  const nameInPaths = name ?? vmdef.name.replaceAll("/", "-");
+  const placed = withNewFiles(own, disks, choice.pool, nameInPaths, formerPaths);
   // Here, the paths of another cluster's CDs and shared disks may be anybody's data.
   const foreign = backup.pulled
     ? disks.filter((disk) => disk.path && !disk.backup).map(({ path }) => path)
