@@ -42,5 +42,5 @@ export function advised(children: ComponentChildren): ComponentChildren {
 
 /** Whether it may have a command, a flag or a time. */
 function mayAdvise(text: string): boolean {
-  return /[Vv]irtxd? |--|\dZ| UTC/.test(text);
+  return /[Vv]irtxd? |--|\d(Z|-\d{6})| UTC/.test(text);
 }
