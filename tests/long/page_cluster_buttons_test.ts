@@ -97,8 +97,8 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
 
   await ui.job("a gossip key that a removed host knows is rotated", "/ui/", async () => {
     await encryptGossip(cli.host);
+    await cli.shows("serf members", /virtxd=/);
     await cli.shows("virtx problem list -o json | grep -c serf_unavailable", /^0/);
-    await cli.shows("virtx cluster rekey --dry-run && echo possible", /possible/);
     await problems.mends("gossip_key_stale", "Rotate the gossip key", async () => {
       await cli.must(`rmdir ${KEY_ROTATION}`);
       await problems.confirm();
