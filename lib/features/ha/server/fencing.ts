@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Core, FeatureHost } from "../../../daemon/feature.ts";
 import { FENCE_OUTCOMES, FenceOutcomes } from "./fence/outcomes.ts";
-import { FenceDevices } from "./fence/devices.ts";
+import { FenceDevices, trustedBy } from "./fence/devices.ts";
 import type { Presence } from "./fence/ports.ts";
 import { HostState } from "../../../model/enums.ts";
-import { mention, msg } from "../../../model/message.ts";
 import { HttpPeers } from "../../../peers/http_peers.ts";
 import { TrustExpiry } from "../../../pki/trust_expiry.ts";
 import { awaitedLater, inBackground } from "../../../std/background.ts";
@@ -42,21 +41,8 @@ export function openFencing(
     new FenceDevices({ secrets: stored, service, hosts, presence, pool, outcomes });
   if (devices !== undefined) {
     const certificates = new TrustExpiry(health, clock);
-    every(
-      EXPIRY_REVIEW_MS,
-      "check the CAs of fence devices",
-      () =>
-        certificates.review(devices.all.map(({ host, authority = "" }) => {
-          const name = mention.host(presence.nameOf(host), host);
-          return {
-            key: `fence of ${host}`,
-            pem: authority,
-            what: msg`the CA of the fence device of host ${name}`,
-            subject: `host:${host}`,
-            remedy: msg`Give the device its successor with [virtx host fence set ${name}]`,
-          };
-        })),
-    );
+    const trusted = () => devices.all.map((device) => trustedBy(device, presence.nameOf(device.host)));
+    every(EXPIRY_REVIEW_MS, "check the CAs of fence devices", () => certificates.review(trusted()));
     const fencers = resources.use(new DisposableStack());
     let isStarted = false;
     const start = async () => {

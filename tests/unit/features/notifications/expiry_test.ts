@@ -4,6 +4,9 @@ import { Health } from "../../../../lib/diagnostics/health.ts";
 import { Expiry } from "../../../../lib/features/notifications/server/expiry.ts";
 import { foundAuthority } from "../../../../lib/pki/authority.ts";
 import { X509Certificate } from "node:crypto";
+import { trustedBy } from "../../../../lib/features/ha/server/fence/devices.ts";
+import { TrustExpiry } from "../../../../lib/pki/trust_expiry.ts";
+import { numberedUuid } from "../../../support/vm_info.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 import { CLUSTER } from "../../pki/support/credentials.ts";
 
@@ -83,4 +86,22 @@ Deno.test("a target's certificate is reported unless its successor is trusted to
   );
   const next = await foundAuthority(CLUSTER, Date.now() + 100 * DAY_MS);
   assert.deepEqual(await hostWith(dir, [], certificate + next.certificate)(end - 29), []);
+});
+
+Deno.test("the CA of a fence device is reported for its host, until the device is replaced", async () => {
+  const { certificate } = await foundAuthority(CLUSTER, Date.now());
+  const health = new Health();
+  const certificates = new TrustExpiry(
+    health,
+    () => Date.parse(new X509Certificate(certificate).validTo) - DAY_MS,
+  );
+  const host = numberedUuid(2);
+  certificates.review([trustedBy({ host, authority: certificate }, "virt2")]);
+  assert.partialDeepStrictEqual(health.conditions, [{
+    code: "trust_expiring",
+    subject: `host:${host}`,
+    remedy: "Give the device its successor with virtx host fence set virt2",
+  }]);
+  certificates.review([trustedBy({ host }, "virt2")]);
+  assert.deepEqual(health.conditions, []);
 });

@@ -10,7 +10,8 @@ import {
   isSystem,
   type PowerState,
 } from "../../../../model/cluster/fence.ts";
-import { msg } from "../../../../model/message.ts";
+import { mention, msg } from "../../../../model/message.ts";
+import type { Trusted } from "../../../../pki/trust_expiry.ts";
 import { pemBlocks } from "../../../../pki/pem.ts";
 import type { ClusterSecrets } from "../../../../secrets/cluster_secrets.ts";
 import type { SecretService } from "../../../../secrets/secret_service.ts";
@@ -139,6 +140,21 @@ export class FenceDevices {
       throw VirtxError.wrap(error, address);
     }
   }
+}
+
+/** The CA of a device, for the warning before its end. */
+export function trustedBy(
+  { host, authority = "" }: Pick<FenceDevice, "host" | "authority">,
+  hostName: string,
+): Trusted {
+  const name = mention.host(hostName, host);
+  return {
+    key: `fence of ${host}`,
+    pem: authority,
+    what: msg`the CA of the fence device of host ${name}`,
+    subject: `host:${host}`,
+    remedy: msg`Give the device its successor with [virtx host fence set ${name}]`,
+  };
 }
 
 /** The names that people give to secrets have no colon. */
