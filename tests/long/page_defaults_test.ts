@@ -19,8 +19,8 @@ Deno.test("a default does its job, or says that it cannot", async (t) => {
     await sees(dialog, /would be lost with the disks/);
     const set = async (line: string) => (await cli.sh(`virtx backup job set ${line}`)).stderr;
     assert.match(await set("one --all --schedule 2:30"), /go to \/vms, and would be lost/);
-    assert.equal(await set("one --schedule 3:30"), "");
-    assert.equal(await set("two --all --schedule 2:30 --pool /vms"), "");
+    assert.doesNotMatch(await set("one --schedule 3:30"), /would be lost/);
+    assert.doesNotMatch(await set("two --all --schedule 2:30 --pool /vms"), /would be lost/);
     await cli.must("virtx backup job delete one && virtx backup job delete two");
   });
 

@@ -37,7 +37,7 @@ Deno.test("a job whose pool is full applies a lower retention", async (t) => {
   async function recovers(name: string, pattern: number) {
     await cli.must(`virtx backup job run ${name} --wait`);
     await cli.shows(countOf(name), /^2$/m);
-    await cli.must(`virtx backup restore ${name} --name ${name}2 --pool /vms/ds`);
+    await cli.must(`virtx backup restore ${name} --name ${name}2 --pool /vms`);
     await cli.must(`qemu-io -r -c 'read -q -P ${pattern} 0 8M' /vms/ds/${name}2/disk0.qcow2`);
     await cli.shows("virtx problem list -o json | grep -c backup_failed", /^0/);
   }
