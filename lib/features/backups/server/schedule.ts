@@ -240,6 +240,8 @@ export class BackupSchedule {
     const before = plan.latest?.name;
     return recordingRun(plan, async (record) => {
       record("running");
+      // Otherwise the backup would take the room that was made for the fold, and the pool would stay full.
+      if (this.#deferrals.hasFailed(plan.causes.fold)) await this.#fold(plan, track);
       await makingRoom(() => this.#backUp(plan, track), async () => {
         const hasDropped = await this.#prune(plan, track);
         if (hasDropped && !this.#o.backups.folds.obstacle) await this.#fold(plan, track);
