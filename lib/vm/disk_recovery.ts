@@ -36,8 +36,12 @@ interface DiskRecoveryOptions {
 
 /** How long after a failure unfinished work is tried again. A merge may take long before it fails. */
 const RETRY_MS = 60_000;
-/** These say nothing about the work: the VM is busy, or it or virtxd is in another state for now. */
+/**
+ * These say nothing about the work: the VM is busy, or it or virtxd is in another state for now. A libvirt
+ * that is away has a problem of its own.
+ */
 const PASSING: readonly string[] = [
+  "libvirt_unavailable",
   "cancelled",
   "vm_busy",
   "wrong_state",

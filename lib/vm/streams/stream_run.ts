@@ -48,8 +48,14 @@ const OFF_GRACE_MS = 5_000;
 /** What is copied under the lock of a VM that is off. A start waits for it. */
 const BATCH_MIB = 128;
 const WITH_GUEST: readonly Runstate[] = [Runstate.running, Runstate.paused];
-/** The VM is busy, or has changed its state. */
-const PASSING: readonly string[] = ["vm_busy", "wrong_state", "shutting_down", "no_such_vm"];
+/** The VM is busy, or has changed its state. A libvirt that is away has a problem of its own. */
+const PASSING: readonly string[] = [
+  "vm_busy",
+  "wrong_state",
+  "shutting_down",
+  "no_such_vm",
+  "libvirt_unavailable",
+];
 
 /**
  * Works on a VM's streams until it has none, and retries whatever fails. It takes the VM's lock

@@ -47,3 +47,9 @@ Deno.test("DiskRecovery ends its problem when a retry works, although the next b
   const clock = mock.method(performance, "now", () => later);
   assert.deepEqual(await pass().finally(() => clock.mock.restore()), { attempts: 2, problems: 0 });
 });
+
+Deno.test("DiskRecovery adds no problem to that of a libvirt that is away", async () => {
+  const pass = hostWhoseCleanupFails(new VirtxError("libvirt_unavailable", "libvirt is unreachable"));
+  assert.deepEqual(await pass(), { attempts: 1, problems: 0 });
+  assert.deepEqual(await pass(), { attempts: 2, problems: 0 });
+});
