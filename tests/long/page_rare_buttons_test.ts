@@ -124,7 +124,8 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
   });
 
   await ui.job("a file in the trash that nobody has deleted is restored", "/ui/", async () => {
-    await cli.must(`set -e; ${CREATE} old --memory 32MiB; virtx vm delete old --storage --yes
+    await cli.must(`set -e; virtx trash empty --all --yes
+      ${CREATE} old --memory 32MiB; virtx vm delete old --storage --yes
       for file in /vms/ds/.virtxd/trash/*/0; do echo other >> $file; done`);
     await page.goto("about:blank"); // a page would fail to load its scripts
     // The trash is checked at each start.
