@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type CommandOptions, type CommandOutput, must, run } from "../command.ts";
+import { installEmulator, keepCapabilities } from "./emulator.ts";
 import { connectHost } from "./network.ts";
 import { type Namespace, Realm } from "./realm.ts";
 import { buildRoot, enterRoot, HOST_PATH } from "./rootfs.ts";
@@ -77,8 +78,10 @@ export class LabHost implements ServiceHost {
     const directories = { host: this.directory, vms: storageOf(this.lab, this.record), hasSanlock };
     const found = await this.ready();
     const realm = found ?? await this.restart(["mount", "uts", "ipc", "net"]);
+    let isNew = false;
     if (!found) {
       await buildRoot(directories, this.record);
+      isNew = await installEmulator(this.directory);
       await enterRoot(directories, realm, this.record);
       if (this.lab.watchdog) await plugInWatchdog(this, realm);
       await prepare?.(this);
@@ -93,11 +96,12 @@ export class LabHost implements ServiceHost {
         await startSanlock(this, this.lab);
       }
       await Promise.all([startLibvirtd(this), startSerf(this)]);
-      return;
+    } else {
+      await installBare(this);
+      await this.exec([SYSTEMCTL, "boot"]);
+      await startLibvirtd(this); // waits until it answers
     }
-    await installBare(this);
-    await this.exec([SYSTEMCTL, "boot"]);
-    await startLibvirtd(this); // waits until it answers
+    if (isNew) await keepCapabilities(this);
   }
 
   /**
@@ -204,7 +208,10 @@ async function countGuests(proc: string): Promise<number> {
   for await (const entry of Deno.readDir(proc)) {
     if (!/^\d+$/.test(entry.name)) continue;
     const name = await Deno.readTextFile(`${proc}/${entry.name}/comm`).catch(() => ""); // it may just have ended
-    if (name.startsWith("qemu-system")) guests++;
+    if (!name.startsWith("qemu-system")) continue;
+    // virtxd asks a QEMU without a machine for its devices.
+    const command = await Deno.readTextFile(`${proc}/${entry.name}/cmdline`).catch(() => "");
+    if (!command.includes("\0none,accel=")) guests++;
   }
   return guests;
 }

@@ -59,25 +59,14 @@ const HIDDEN = ["deno", "node", "nodejs", "npm", "npx"];
 const SANLOCK_PROGRAMS = ["sanlock", "wdmd"];
 
 /**
- * Caches in /var/cache that all hosts share, by directories below {@link CACHE}: the runtime that virtxd
- * unpacks at its first start, and what libvirt learns by starting each QEMU. Otherwise each host would need
- * two seconds of processor time and 100 MB for them. Both programs validate their caches and expect other
- * writers.
+ * The cache in /var/cache that all hosts share, by its directory below {@link CACHE}: the runtime that virtxd
+ * unpacks at its first start. Otherwise each host would need a second of processor time and 100 MB for it.
+ * virtxd validates it, and expects other writers.
  */
-const SHARED_CACHES = { "virtxd": "/var/cache/virtxd", "qemu": "/var/cache/libvirt/qemu/capabilities" };
+const SHARED_CACHES = { "virtxd": "/var/cache/virtxd" };
 
 /** The directory on the machine with the {@link SHARED_CACHES} of all hosts of all labs. */
-const CACHE = "/var/cache/virtxd-lab";
-
-/**
- * The lab's QEMU. libvirt finds it first, in {@link HOST_PATH}. All hosts have the same file: libvirt starts
- * a QEMU again to learn about it if its file has changed.
- */
-const EMULATOR = {
-  source: new URL("emulator.sh", import.meta.url),
-  shared: `${CACHE}/qemu-system-x86_64`,
-  path: "/usr/local/bin/qemu-system-x86_64",
-};
+export const CACHE = "/var/cache/virtxd-lab";
 
 /** The directory below a host's /usr/local from which its libvirtd loads drivers. */
 export const DRIVERS = "lib/libvirt-drivers";
@@ -135,8 +124,6 @@ export async function buildRoot(directories: RootDirectories, host: HostRecord):
   for (const name of Object.keys(SHARED_CACHES)) {
     await Deno.mkdir(`${CACHE}/${name}`, { recursive: true, mode: 0o700 });
   }
-  await shareEmulator();
-  await Deno.writeTextFile(`${local}/bin/qemu-system-x86_64`, "");
   await compileSharedStorage(`${local}/lib/${SHARED_STORAGE}`);
   if (directories.hasSanlock) await compileSanlockStubs(`${local}/lib/${SANLOCK_STUBS}`);
   for await (const { name } of Deno.readDir(MACHINE_DRIVERS)) {
@@ -180,7 +167,6 @@ async function mountTable(directories: RootDirectories): Promise<string> {
     bind("/usr", "/usr", "rbind,ro"),
     ...(await notMerged()).map((path) => bind(path, path, "rbind,ro")),
     bind(`${directories.host}/local`, "/usr/local"),
-    bind(EMULATOR.shared, EMULATOR.path),
     ...hidden.map((path) => bind(`${directories.host}/empty`, path)),
     bind("/dev", "/dev", "rbind"),
     fresh("proc", "/proc", "nosuid,nodev,noexec"),
@@ -192,18 +178,6 @@ async function mountTable(directories: RootDirectories): Promise<string> {
     ...Object.entries(SHARED_CACHES).map(([name, path]) => bind(`${CACHE}/${name}`, path)),
     bind(directories.vms, "/vms"),
   ].map((line) => line + "\n").join("");
-}
-
-/**
- * Copies {@link EMULATOR} to the place from which all hosts use it, unless the same file is there already.
- */
-async function shareEmulator(): Promise<void> {
-  const text = await Deno.readTextFile(EMULATOR.source);
-  if (await Deno.readTextFile(EMULATOR.shared).catch(() => "") === text) return; // it does not exist the first time
-  const copy = await Deno.makeTempFile({ dir: CACHE });
-  await Deno.writeTextFile(copy, text);
-  await Deno.chmod(copy, 0o755);
-  await Deno.rename(copy, EMULATOR.shared);
 }
 
 /** Creates a mount point for a directory, or a copy of a symlink. */

@@ -18,10 +18,7 @@ async function downgradeQemu(lab: TestLab, n: number): Promise<void> {
   await host.exec(["virsh", "capabilities"]);
   await host.stopDaemon("libvirtd");
   const edit = String.raw`/<machine /s/(pc-i440fx|pc-q35)-([7-9]|[1-9][0-9])\.[0-9]+/\1-6.2/g`;
-  // All labs share this cache, so the host gets a copy.
-  const cache = "/var/cache/libvirt/qemu/capabilities";
-  await host.exec(["sh", "-ec", `cp -a ${cache} /tmp/older; sed -Ei '${edit}' /tmp/older/*.xml`]);
-  await host.exec(["mount", "--bind", "/tmp/older", cache]);
+  await host.exec(["sh", "-ec", `sed -Ei '${edit}' /var/cache/libvirt/qemu/capabilities/*.xml`]);
   await lab.lab.boot(host);
 }
 
