@@ -19,7 +19,7 @@ import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
 
 /** How often this host checks whether an upgrade has changed its CPU models or machine types. */
-const PLATFORM_MS = 30_000;
+const PLATFORM_MS = 15_000;
 /** How often a host in maintenance checks whether its drain has stalled. */
 const STALL_MS = 5_000;
 
@@ -84,8 +84,8 @@ export function openScheduling(
     else health.clear("drain");
   });
   const failed = (message: string) => (error: unknown) => logPeriodicFailure(log, message, error);
-  const unpublished = failed("cannot record the CPU models and machine types of this host");
-  held.use(regularly(PLATFORM_MS, () => parts.platform.publish(), unpublished)).run();
+  const publish = () => parts.platform.publish();
+  periodicJobs(held, { timeScale, log })(PLATFORM_MS, "record what this host offers", publish).run();
   if (config.rebalanceInterval > 0) {
     const rebalance = async () => await (await scheduler()).rebalance(config.rebalanceMoves);
     held.use(regularly(config.rebalanceInterval, rebalance, failed("cannot plan a rebalancing")));

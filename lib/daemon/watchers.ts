@@ -25,6 +25,7 @@ import { reportExhaustion } from "../host/exhaustion.ts";
 import { feedMemoryLedger } from "./memory_budget.ts";
 import { reportEmulation } from "../host/emulation.ts";
 import { ExposedVms } from "../host/exposed_vms.ts";
+import { UnstartableVms } from "../host/unstartable_vms.ts";
 
 /** Starts what runs periodically beside the requests: it reports faults, tidies up, and frees memory. */
 export function startWatchers(
@@ -107,6 +108,8 @@ export function startWatchers(
     ).run();
     const exposedVms = new ExposedVms(parts.hypervisor, monitor, health);
     every(15_000, "look for VMs that an engine defect endangers", () => exposedVms.report()).run();
+    const unstartableVms = new UnstartableVms(parts.hypervisor.offers, monitor, health);
+    every(15_000, "look for VMs whose hardware this host lacks", () => unstartableVms.report());
     const local = [directories.state, directories.run, "/var/lib/libvirt", "/var/log/libvirt"];
     every(30_000, "check what the host has left", async () => {
       const host = inventory.host(monitor.uuid);

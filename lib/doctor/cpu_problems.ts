@@ -19,7 +19,8 @@ export async function cpuProblems(
 ): Promise<readonly Problem[]> {
   const offered = parseCapabilities(await hypervisor.capabilities()), { arch } = offered.host;
   const domainType = domainTypeOf(hypervisor.driver, offered, setting);
-  const kind = { arch, machine: machineType(arch, Firmware.bios), virttype: domainType };
+  const machines = offered.guests.find((guest) => guest.arch === arch)?.machines;
+  const kind = { arch, machine: machineType(arch, Firmware.bios, machines), virttype: domainType };
   const capabilities = parseDomainCapabilities(await hypervisor.domainCapabilities(kind));
   const uuids = (await hypervisor.domains()).map(({ uuid }) => uuid);
   const problems: Problem[] = [];

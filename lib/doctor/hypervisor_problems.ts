@@ -2,19 +2,18 @@
 import type { Config } from "../daemon/settings.ts";
 import { silentLogger } from "../diagnostics/log.ts";
 import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
-import { machineType } from "../domain_xml/build.ts";
-import { parseDomainCapabilities } from "../domain_xml/host/domain_capabilities.ts";
 import { domainTypeOf } from "../host/local_host.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { hasDefect } from "../model/engine_defects.ts";
 import { VirtxError } from "../model/error.ts";
-import { Firmware } from "../model/enums.ts";
 import { installCommand } from "../posix/distribution.ts";
 import type { Libc } from "../posix/libc.ts";
 import type { Problem } from "../setup/problems.ts";
 import { autostartProblems } from "./autostart_problems.ts";
 import { cpuProblems } from "./cpu_problems.ts";
 import { enableKvm } from "../host/emulation.ts";
+import { learnOffer } from "../libvirt/host_offers.ts";
+import { hardwareLacks } from "../model/definition/host_offer.ts";
 
 /**
  * What libvirt and QEMU cannot do on this host, or should not. That libvirt is away is reported elsewhere.
@@ -59,9 +58,8 @@ export async function capabilityProblems(
       todo: enableKvm(libc, arch),
     });
   }
-  const machine = machineType(arch, Firmware.uefi);
-  const offered = await hypervisor.domainCapabilities({ arch, machine, virttype });
-  if (!parseDomainCapabilities(offered).firmware.has("efi")) {
+  const needs = { arch, emulator: "", machine: "", parts: ["firmware:efi"] };
+  if (hardwareLacks(needs, await learnOffer(hypervisor)).length > 0) {
     problems.push({
       what: "VMs with UEFI cannot be created here: the firmware is missing",
       todo: installCommand(["ovmf"]),

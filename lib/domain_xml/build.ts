@@ -25,10 +25,13 @@ import { ARM_INPUT_DEVICES, STANDARD_DEVICES } from "./devices/standard_devices.
 import { writeTuning } from "./tuning.ts";
 import { watchdogElement } from "./watchdog.ts";
 
-/** The machine type that a firmware implies (protocol.md §1). aarch64 has only one. */
-export function machineType(arch: string, firmware: Firmware): string {
+/**
+ * The machine type that a firmware implies (protocol.md §1). aarch64 has only one.
+ * @param machines those of the host, which may have dropped i440fx
+ */
+export function machineType(arch: string, firmware: Firmware, machines?: ReadonlySet<string>): string {
   if (arch === "aarch64") return "virt";
-  return firmware === Firmware.uefi ? "q35" : "pc";
+  return firmware === Firmware.uefi || machines?.has("q35") && !machines.has("pc") ? "q35" : "pc";
 }
 
 /**
@@ -174,8 +177,17 @@ export function osElement(uuid: string, def: Vmdef, context: DomainContext): Xml
 function machineName(def: Vmdef, context: DomainContext): string | undefined {
   if (context.domainType === "test") return undefined;
   const isLarge = context.arch === "x86_64" && vcpus(def.cpudef) > XAPIC_VCPUS_MAX;
-  const machine = def.machine ?? (isLarge ? "q35" : machineType(context.arch, def.firmware));
-  return resolveMachine(machine, context.clusterMachines);
+  const usual = isLarge ? "q35" : machineType(context.arch, def.firmware);
+  const needsPc = allDisks(def).some(({ bus }) => bus === DiskBus.ide);
+  const avoidsPc = usual === "pc" && !needsPc && !isCurrent("pc", context) && isCurrent("q35", context);
+  return resolveMachine(def.machine ?? (avoidsPc ? "q35" : usual), context.clusterMachines);
+}
+
+/** Whether this host has the type that a new VM would get of a chipset, and does not call it deprecated. */
+function isCurrent(chipset: string, { offer, clusterMachines }: DomainContext): boolean {
+  const common = resolveMachine(chipset, clusterMachines);
+  const machine = common === chipset ? resolveMachine(chipset, offer?.machines) : common;
+  return offer !== undefined && offer.machines.includes(machine) && !offer.deprecated.includes(machine);
 }
 
 function featuresElement(context: DomainContext): XmlElement {

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { HostOffer } from "../model/definition/host_offer.ts";
 import type { DomainCapabilities } from "./host/domain_capabilities.ts";
 
 /** The hypervisor of a domain: hardware virtualisation, QEMU's emulation (TCG), or libvirt's test driver. */
@@ -19,6 +20,8 @@ export interface DomainContext {
   /** The machine types of this host, and those that all hosts have. */
   readonly machines?: ReadonlySet<string> | undefined;
   readonly clusterMachines?: ReadonlySet<string> | undefined;
+  /** What this host offers now. Undefined if that is unknown. */
+  readonly offer?: HostOffer | undefined;
   /** The fast AIO modes that all hosts have. */
   readonly aioModes?: ReadonlySet<string> | undefined;
   /** Whether a bridge is one of Linux or of Open vSwitch. Undefined if that is not known. */

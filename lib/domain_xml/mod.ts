@@ -11,7 +11,7 @@ export {
   parseCapabilities,
 } from "./host/capabilities.ts";
 export type { DomainContext, DomainType } from "./context.ts";
-export { parseDomainCapabilities, parseOfferedDevices } from "./host/domain_capabilities.ts";
+export { parseDomainCapabilities } from "./host/domain_capabilities.ts";
 export { showDomain } from "./show.ts";
 export { parseDomainXml } from "./parse.ts";
 export { parsePlatform, type Platform } from "./platform.ts";

@@ -29,8 +29,8 @@ export interface Platform {
   /** libvirt's name, which is unique on a host. For VMs that virtxd created it is the UUID. */
   readonly name: string;
   /**
-   * Its screens, video cards and TPMs, which not every host supports: the element, and libvirt's name of the
-   * type.
+   * Its screens, video cards and TPMs, as the target of a migration checks them up to 0.6: the element, and
+   * libvirt's name of the type.
    */
   readonly devices: readonly { readonly kind: string; readonly type: string }[];
   /** What libvirt must have on each host that runs it: secrets, network filters and storage pools. */

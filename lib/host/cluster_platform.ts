@@ -19,10 +19,15 @@ import { forEachConcurrently } from "../std/concurrently.ts";
 import { isSameData } from "../std/json.ts";
 import { defaultAioModes } from "./aio_modes.ts";
 import type { HostMonitor } from "./monitor.ts";
+import { published } from "../libvirt/host_offers.ts";
+import { HOST_OFFER_CAPABILITY } from "../model/cluster/capabilities.ts";
+import type { HostOffer } from "../model/definition/host_offer.ts";
+import { isDefect } from "../diagnostics/defect.ts";
+import { settlesWithin } from "../std/timeout.ts";
 
 /** Dependencies of {@link ClusterPlatform}. */
 export interface ClusterPlatformOptions {
-  readonly hypervisor: Pick<Hypervisor, "expandCpu">;
+  readonly hypervisor: Pick<Hypervisor, "expandCpu" | "offers">;
   readonly monitor: Pick<HostMonitor, "uuid" | "context">;
   readonly inventory: Pick<Inventory, "hosts">;
   readonly storage: { refusal(): Promise<VirtxError | undefined> };
@@ -37,6 +42,8 @@ export interface ClusterPlatformOptions {
 const READERS = 8;
 /** How long a record is cached, to keep creates cheap in a large cluster: a minute at 1,000 hosts. */
 const CACHE_MS_PER_HOST = 60;
+/** How long placement waits for this host's own offer. */
+const OWN_OFFER_MS = 5_000;
 
 interface Cached {
   readonly generation: number;
@@ -58,8 +65,9 @@ export class ClusterPlatform {
 
   /** Records what this host has, if that has changed. */
   async publish(): Promise<void> {
-    const { records, monitor, storage } = this.#o;
-    const value = await this.#own();
+    const { records, monitor, storage, hypervisor } = this.#o;
+    const offer = await hypervisor.offers.current();
+    const value = { ...await this.#own(), ...offer && { offer: published(offer) } };
     if (value.domainType === "test" || isSameData(value, this.#published) || await storage.refusal()) return;
     await records.update(
       monitor.uuid,
@@ -68,13 +76,36 @@ export class ClusterPlatform {
     this.#published = value;
   }
 
-  /** This host's context, with the machine types and AIO modes that all hosts have. */
+  /** This host's context, with its offer, and the machine types and AIO modes that all hosts have. */
   async context(firmware: Firmware): Promise<DomainContext> {
-    const context = { ...this.#o.monitor.context(firmware), seed: crypto.randomUUID() };
+    const offer = await this.#o.hypervisor.offers.current();
+    const context = { ...this.#o.monitor.context(firmware), offer, seed: crypto.randomUUID() };
     if (!context.machines?.size) return context;
     const { hosts, isComplete } = await this.#hosts();
     const aioModes = isComplete ? common(hosts, "aio") : undefined;
     return { ...context, clusterMachines: common(hosts, "machines"), aioModes };
+  }
+
+  /** What each host offers, by its UUID, without asking any. Hosts whose offer is unknown are left out. */
+  async offers(): Promise<ReadonlyMap<string, HostOffer>> {
+    const { inventory, monitor, hypervisor, storage, lacks } = this.#o;
+    // Placement goes on without the storage or this host's libvirt, with what is known.
+    const unlessDefect = (error: unknown): undefined => {
+      if (isDefect(error)) throw error;
+    };
+    if (!await storage.refusal()) await this.#refreshRecords().catch(unlessDefect);
+    const learning = hypervisor.offers.current().catch(unlessDefect);
+    const own = await settlesWithin(OWN_OFFER_MS, learning) ? await learning : undefined;
+    const offers = new Map<string, HostOffer>();
+    for (const { uuid } of inventory.hosts()) {
+      // After a downgrade, a host leaves its last offer behind.
+      const recorded = lacks?.(uuid, HOST_OFFER_CAPABILITY)
+        ? undefined
+        : this.#cache.get(uuid)?.record?.offer;
+      const offer = uuid === monitor.uuid ? own : recorded;
+      if (offer) offers.set(uuid, offer);
+    }
+    return offers;
   }
 
   /** The names of the hosts that lack a capability. */
@@ -130,7 +161,9 @@ export class ClusterPlatform {
   }
 
   async #own(): Promise<PlatformRecord> {
-    const { arch, domainType, capabilities, machines = [] } = this.#o.monitor.context(Firmware.bios);
+    const { arch, domainType, capabilities, machines: atStart = [] } = this.#o.monitor.context(Firmware.bios);
+    // QEMU may have been upgraded since libvirt started.
+    const machines = (await this.#o.hypervisor.offers.current())?.machines ?? atStart;
     const { model = "", added = [], removed = [] } = capabilities?.hostCpu ?? {};
     // invtsc would prevent migrations.
     const features = new Set([...await this.#featuresOf(model), ...added]).difference(
@@ -167,15 +200,11 @@ export class ClusterPlatform {
   async #hosts(): Promise<
     { hosts: (PlatformRecord & { name: string })[]; skipped: string[]; isComplete: boolean }
   > {
-    const { inventory, monitor, records, clock } = this.#o;
+    const { inventory, monitor } = this.#o;
     const own = await this.#own(),
       all = [...inventory.hosts()].sort((a, b) => a.def.name < b.def.name ? -1 : 1);
     const others = all.filter(({ uuid }) => uuid !== monitor.uuid);
-    const now = clock(), isDue = Math.abs(now - this.#checkedAt) >= CACHE_MS_PER_HOST * all.length;
-    const due = others.map(({ uuid }) => uuid).filter((host) => isDue || !this.#cache.has(host));
-    const changed = await records.changed(due.map((host) => [host, this.#cache.get(host)?.generation ?? 0]));
-    await forEachConcurrently(READERS, changed, (host) => this.#refresh(host));
-    if (isDue) this.#checkedAt = now;
+    await this.#refreshRecords();
     const hosts = [], skipped = [];
     for (const { uuid, def: { name } } of all) {
       const record = uuid === monitor.uuid ? own : this.#cache.get(uuid)?.record;
@@ -183,6 +212,17 @@ export class ClusterPlatform {
       else skipped.push(name);
     }
     return { hosts, skipped, isComplete: others.every(({ uuid }) => this.#cache.get(uuid)?.record) };
+  }
+
+  async #refreshRecords(): Promise<void> {
+    const { inventory, monitor, records, clock } = this.#o;
+    const all = Array.from(inventory.hosts(), ({ uuid }) => uuid);
+    const now = clock();
+    const isDue = Math.abs(now - this.#checkedAt) >= CACHE_MS_PER_HOST * all.length;
+    const due = all.filter((host) => host !== monitor.uuid && (isDue || !this.#cache.has(host)));
+    const changed = await records.changed(due.map((host) => [host, this.#cache.get(host)?.generation ?? 0]));
+    await forEachConcurrently(READERS, changed, (host) => this.#refresh(host));
+    if (isDue) this.#checkedAt = now;
   }
 
   async #refresh(host: string): Promise<void> {

@@ -26,11 +26,12 @@ import { once } from "../std/once.ts";
 import { fastAioModes } from "./aio_modes.ts";
 import { type CpuHost, whyNoFeature, whyNoModel } from "./cpu_support.ts";
 import type { HostMonitor } from "./monitor.ts";
+import { chipsetOf } from "../model/cluster/machine_type.ts";
 
 /** Dependencies of {@link Equipment}. */
 export interface EquipmentOptions {
   readonly libc: Pick<Libc, "findKernelFile" | "kernelNames">;
-  readonly hypervisor: Pick<Hypervisor, "capabilities" | "compareCpu" | "liveXml">;
+  readonly hypervisor: Pick<Hypervisor, "capabilities" | "compareCpu" | "liveXml" | "offers">;
   readonly monitor: Pick<HostMonitor, "context" | "domains">;
   /** The local file with the mappings. */
   readonly mappingsFile: string;
@@ -183,7 +184,7 @@ export class Equipment {
     value: string,
   ): Promise<MessageLike | undefined> {
     const { libc, hypervisor, monitor } = this.#o;
-    const { domainType, capabilities, machines } = monitor.context(Firmware.bios);
+    const { arch, domainType, capabilities } = monitor.context(Firmware.bios);
     if (domainType === "test") return undefined;
     const exists = (path: string): boolean => libc.kernelNames(dirname(path)).includes(basename(path));
     // libvirt is asked again before a refusal, because QEMU may have been upgraded.
@@ -195,9 +196,13 @@ export class Equipment {
           return undefined;
         }
         return msg`this host does not have it`;
-      case "machine":
-        if (machines?.has(value) || await offers((guest) => guest.machines.has(value))) return undefined;
+      case "machine": {
+        // Hosts up to 0.6 ask this without naming the emulator, so it only counts for this host's chipsets.
+        const isNative = (arch === "aarch64" ? ["virt"] : ["pc", "q35"]).includes(chipsetOf(value));
+        const needs = { arch, emulator: "", machine: value, parts: [] };
+        if (!isNative || (await hypervisor.offers.lacks(needs)).length === 0) return undefined;
         return msg`QEMU on this host does not have it ([virtx vm update --machine])`;
+      }
       case "emulator":
         // The path is untrusted: libvirt would run it to answer, and other file systems may hang.
         if (value === capabilities?.emulator || !/^\/usr(\/\w[\w.-]*)+$/.test(value)) return undefined;

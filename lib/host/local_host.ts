@@ -88,7 +88,7 @@ async function learnContexts(
   const domainType = domainTypeOf(driver, capabilities, setting);
   const machines = capabilities.guests.find((guest) => guest.arch === arch)?.machines;
   const contexts = Object.values(Firmware).map(async (firmware): Promise<[Firmware, DomainContext]> => {
-    const guest = { arch, machine: machineType(arch, firmware), virttype: domainType };
+    const guest = { arch, machine: machineType(arch, firmware, machines), virttype: domainType };
     // The test driver accepts any definition, but its newer versions report empty capabilities.
     const offered = domainType === "test"
       ? undefined

@@ -552,6 +552,7 @@ export class HostMonitor implements AsyncDisposable {
   /** Reads everything again after libvirt was away. */
   async #resynchronise(): Promise<void> {
     const { hypervisor, libc, domainType, log } = this.#o;
+    hypervisor.offers.forget();
     using _turn = await this.#turns.lock();
     this.#takeAll(await this.#lookAtAll());
     this.#staleSince = undefined;

@@ -39,6 +39,7 @@ import type { HypervisorEvent } from "./bindings/events.ts";
 import { Figures } from "./figures.ts";
 import { ForcedEnds } from "./forced_ends.ts";
 import { GuestAgents } from "./guest_agents.ts";
+import { HostOffers } from "./host_offers.ts";
 import { HostSchema } from "./host_schema.ts";
 import { requireObject } from "./bindings/host_objects.ts";
 import type { DomainJob } from "./bindings/job.ts";
@@ -129,6 +130,7 @@ export class Hypervisor implements AsyncDisposable {
   readonly backups: GuestBackups;
   readonly screens: Screens;
   readonly schema: HostSchema;
+  readonly offers: HostOffers;
   readonly #uri: string;
   readonly #log: Logger;
   readonly #clock: Clock;
@@ -181,6 +183,7 @@ export class Hypervisor implements AsyncDisposable {
     this.#consoles = new Consoles({ runtime, open: () => link.open(), timeoutMs: timeoutsMs.change });
     this.#pools = new PoolDirectories(scheduler);
     this.schema = new HostSchema(() => this.libvirtVersion, log);
+    this.offers = new HostOffers(this, log);
     this.secrets = new LibvirtSecrets(scheduler);
     this.agents = new GuestAgents(scheduler, nameOf);
     this.mirrors = new Mirrors(scheduler);

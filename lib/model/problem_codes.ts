@@ -522,6 +522,11 @@ export const PROBLEM_CODES = {
     "VM is not responding",
     msg`Check the VM's storage; [virtx vm kill] ends a hung guest`,
   ],
+  vm_unstartable: [
+    "warning",
+    "Host lacks the VM's virtual hardware",
+    msg`Install what is missing, or change its hardware before its next start`,
+  ],
 } as const satisfies Record<string, ProblemEntry>;
 
 /** The same for one-off events, which are notified but not listed. */

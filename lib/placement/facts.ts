@@ -64,6 +64,8 @@ export interface PlacementVm extends Resident, Demand {
   readonly networks?: readonly string[] | undefined;
   readonly storage?: readonly string[] | undefined;
   readonly needs?: readonly string[] | undefined;
+  /** The obstacles of the hosts that do not offer its virtual hardware, by UUID. See offers.ts. */
+  readonly lacking?: ReadonlyMap<string, readonly MigrationObstacle[]> | undefined;
   /** Hosts that cannot take it for a reason that only the caller knows, by UUID. */
   readonly refused?: ReadonlyMap<string, MigrationObstacle> | undefined;
   /** A VM that is off needs no new host when its own is lost, and costs nothing to move. */

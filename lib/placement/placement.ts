@@ -258,6 +258,11 @@ export class Placement {
         ...withFields("message", msg`it cannot provide ${safe(needText(need))}`),
       });
     }
+    const lacking = host.uuid === vm.host ? undefined : vm.lacking?.get(host.uuid);
+    if (lacking) {
+      penalty += lacking.every(({ soft }) => soft) ? 1 : Infinity;
+      told?.push(...lacking);
+    }
     for (const tag of vm.rules.hostTags) {
       if (host.tags?.includes(tag)) continue;
       penalty = Infinity;

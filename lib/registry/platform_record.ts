@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import * as z from "zod";
+import { PATH_MAX_BYTES } from "../model/limits.ts";
 import type { Tree } from "../posix/tree.ts";
 import { Generations } from "./generations.ts";
 
@@ -18,6 +19,14 @@ const StoredPlatform = z.object({
   usable: Names,
   /** Its fast AIO modes. */
   aio: Names.optional(),
+  /** See model/definition/host_offer.ts. Hosts up to 0.6 have none. */
+  offer: z.object({
+    arch: Name,
+    emulator: z.string().max(PATH_MAX_BYTES),
+    machines: Names.readonly(),
+    deprecated: Names.readonly(),
+    missing: z.record(Name, Names.readonly()),
+  }).optional(),
 });
 
 /** What a host can give its guests. */

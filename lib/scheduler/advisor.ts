@@ -3,7 +3,7 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import type { CapacityPlan, Rebalancing } from "../model/api.gen.ts";
 import type { RebalancingLimits, WhatIf } from "../model/cluster/capacity.ts";
 import { VirtxError } from "../model/error.ts";
-import type { MigrationVerdict, Vmdef } from "../model/vm.ts";
+import { allDisks, type MigrationVerdict, type Vmdef } from "../model/vm.ts";
 import { placementVm, residentsOf } from "../placement/from_inventory.ts";
 import { Placement } from "../placement/placement.ts";
 import { rebalance } from "../placement/rebalance.ts";
@@ -13,6 +13,7 @@ import { Mutex } from "../std/mutex.ts";
 import { type ClusterFacts, questionFor, Reach } from "./cluster_facts.ts";
 import type { NewArchitecture } from "./new_architecture.ts";
 import { needsOf } from "./own_survey.ts";
+import { hardwareNeedsIn } from "../domain_xml/checks/hardware_needs.ts";
 
 /** How many of the best hosts are asked about one VM. */
 const ASKED = 16;
@@ -54,20 +55,33 @@ export class Advisor {
       : await this.#newArchitecture?.(def, hosts);
     const residents = residentsOf([...this.#inventory.vms()].filter((vm) => vm.uuid !== replaces));
     const open = new Set(hosts.filter(({ closed }) => !closed).map(({ uuid }) => uuid));
+    const registered = known && await this.#facts.registeredNeeds(known);
+    const offers = await this.#facts.offers();
+    const comesFromElsewhere = !known && allDisks(def).some(({ backup, source }) => backup || source);
+    const lacking = offers.lacking(
+      registered?.hardware ?? hardwareNeedsIn(def),
+      comesFromElsewhere ? "replaceable" : "none",
+    );
     const best = new Placement(hosts, residents).rank({
       ...placementVm(uuid, host, def),
+      lacking,
       arch,
       isStarting: !known,
     })
       .map(({ host }) => host).slice(0, ASKED);
-    const needs = needsOf(uuid, def, undefined, known && await this.#facts.platformOf(known));
+    const needs = needsOf(uuid, def, undefined, registered && (registered.platform ?? []));
     const question = questionFor([needs], () => true);
     const asked = [...new Set([...best, host]).intersection(open)];
     const surveys = await this.#facts.ask(asked, { ...question, vm: known?.uuid });
-    const reach = new Reach(question, surveys);
+    const reach = new Reach(question, surveys, offers);
     const home = surveys.get(host);
     const isStarting = !known || typeof home === "object" && home.vms.some(({ dormant }) => dormant);
-    const vm = { ...reach.vm({ uuid, host, name: def.name, custom: def.custom }, needs), arch, isStarting };
+    const vm = {
+      ...reach.vm({ uuid, host, name: def.name, custom: def.custom }, needs),
+      lacking,
+      arch,
+      isStarting,
+    };
     return new Placement(hosts.map((host) => reach.host(host)), residents).rank(vm);
   }
 

@@ -1,11 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory, VmEntry } from "../cluster/inventory/inventory.ts";
 import { isDefect } from "../diagnostics/defect.ts";
-import { platformNeedsInXml } from "../domain_xml/checks/needs.ts";
 import { OFF } from "../model/cluster/desired_state.ts";
 import { diskRef, inNetworkPool } from "../model/storage/disk_ref.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { NEEDS_MAX } from "../model/definition/needs.ts";
+import { NEEDS_MAX, parseNeed } from "../model/definition/needs.ts";
 import { isBelow } from "../model/paths.ts";
 import { rulesOf } from "../model/placement_rules.ts";
 import type { VmInfo } from "../model/vm.ts";
@@ -27,6 +26,9 @@ import {
 import type { OtherHosts } from "../vm/interfaces/other_hosts.ts";
 import { needsOfXml, type OwnSurvey } from "./own_survey.ts";
 import { startRuleOf } from "../model/definition/start_order.ts";
+import type { ClusterPlatform } from "../host/cluster_platform.ts";
+import type { HardwareNeeds } from "../model/definition/host_offer.ts";
+import { Offers } from "../placement/offers.ts";
 
 /** Dependencies of {@link ClusterFacts}. */
 export interface ClusterFactsOptions {
@@ -36,6 +38,7 @@ export interface ClusterFactsOptions {
   readonly registry: Pick<Registry, "of">;
   readonly own: Pick<OwnSurvey, "answer">;
   readonly others: OtherHosts;
+  readonly platform: Pick<ClusterPlatform, "offers">;
 }
 
 /** The answer of each host that was asked, or why there is none. */
@@ -84,20 +87,28 @@ export class ClusterFacts {
     const isNeeded = question.nets.length + question.disks.length > 0 ||
       (question.needs ?? question.platform) !== undefined;
     const surveys = new Map([...told, ...isNeeded ? await this.ask(answering, question) : []]);
-    const reach = new Reach(question, surveys);
+    const offers = await this.offers();
+    const reach = new Reach(question, surveys, offers);
     const vms = known.map((vm) => {
       const its = needs.get(keyOf(vm)) ?? unknownNeeds(vm);
       const arch = inventory.host(vm.host)?.def.cpuarch.arch;
       const isOff = OFF.includes(vm.lastrunstate);
-      return { ...reach.vm(vm, its), arch, isOff, isDormant: its.dormant, isBusy: its.busy };
+      // A host up to 0.6 only reports the machine types of its VMs.
+      const lacking = offers.lacking(its.hardware ?? machineOnly(its));
+      return { ...reach.vm(vm, its), lacking, arch, isOff, isDormant: its.dormant, isBusy: its.busy };
     });
     return { hosts: hosts.map((host) => reach.host(host)), vms };
   }
 
-  /** The platform needs of a registered VM. Only its XML has them all. */
-  async platformOf({ uuid, host }: Pick<VmInfo, "uuid" | "host">): Promise<readonly string[] | undefined> {
+  /** The virtual hardware of all hosts, without asking any. */
+  async offers(): Promise<Offers> {
+    return new Offers(await this.#o.platform.offers());
+  }
+
+  /** The needs of a registered VM. Only its XML has them all. */
+  async registeredNeeds({ uuid, host }: Pick<VmInfo, "uuid" | "host">): Promise<VmNeeds | undefined> {
     const xml = await this.#o.registry.of(host).read(uuid);
-    return xml === undefined ? undefined : platformNeedsInXml(xml);
+    return xml === undefined ? undefined : needsOfXml(uuid, xml);
   }
 
   /** Asks hosts. This one is asked like the others, because its storage may hang. */
@@ -154,6 +165,7 @@ export function questionFor(vms: readonly VmNeeds[], isAsked: (path: string) => 
  */
 export class Reach {
   readonly #surveys: Surveys;
+  readonly #offers: Offers | undefined;
   readonly #nets: ReadonlySet<string>;
   readonly #disks: ReadonlySet<string>;
   readonly #needs: ReadonlySet<string>;
@@ -161,10 +173,11 @@ export class Reach {
   /** The pools below /vms/ds, the deepest first. A host without /vms is closed anyway. */
   readonly #pools: readonly string[];
 
-  constructor(question: SurveyQuestion, surveys: Surveys) {
+  constructor(question: SurveyQuestion, surveys: Surveys, offers?: Offers) {
     const answers = [...surveys.values()].filter((survey) => typeof survey !== "string");
     const pools = new Set(answers.flatMap(({ pools }) => pools.map(({ path }) => path)));
     this.#surveys = surveys;
+    this.#offers = offers;
     this.#platform = question.platform ?? [];
     this.#needs = new Set([...question.needs ?? [], ...this.#platform]);
     this.#nets = new Set(question.nets.map(networkName));
@@ -183,6 +196,9 @@ export class Reach {
       };
     }
     const { memory, hp, cpu } = host.resources;
+    const judgedByOffer = this.#offers?.has(host.uuid)
+      ? this.#platform.filter((need) => parseNeed(need).kind === "machine")
+      : [];
     const usable = survey.pools.filter(({ usable }) => usable).map(({ path }) => path);
     return {
       ...host,
@@ -194,7 +210,7 @@ export class Reach {
       },
       networks: survey.nets.map(networkName),
       // An earlier version does not tell its platform. A migration still checks it there.
-      meets: [...survey.needs ?? [], ...survey.platform ?? this.#platform],
+      meets: [...survey.needs ?? [], ...survey.platform ?? this.#platform, ...judgedByOffer],
       lacksStorage: [
         ...this.#pools.filter((path) => !usable.includes(path)).map(poolName),
         ...[...this.#disks].filter((path) => !survey.disks.includes(path)).map(diskName),
@@ -230,6 +246,12 @@ export class Reach {
       needs: [...needs.needs ?? [], ...needs.platform ?? []].filter((need) => this.#needs.has(need)),
     };
   }
+}
+
+function machineOnly({ platform = [] }: VmNeeds): HardwareNeeds {
+  const valueOf = (wanted: string): string =>
+    platform.map(parseNeed).find(({ kind }) => kind === wanted)?.value ?? "";
+  return { arch: "", emulator: valueOf("emulator"), machine: valueOf("machine"), parts: [] };
 }
 
 /** A VM whose definition cannot be read still counts in plans, and no other host could start it. */

@@ -23,6 +23,7 @@ import { settlesWithin } from "../std/timeout.ts";
 import type { HostSettingsRecords } from "../registry/host_settings.ts";
 import type { VmQueue } from "../vm/queue/queue.ts";
 import { COPIES } from "../vm/queue/rules.ts";
+import { hardwareNeedsInXml } from "../domain_xml/checks/hardware_needs.ts";
 
 const SETTINGS_MS = 1_000;
 
@@ -145,6 +146,9 @@ export function needsOf(
 /** The same for libvirt's XML, which also shows what ties a VM to its host. */
 export function needsOfXml(uuid: string, xml: string): VmNeeds {
   const [tie] = ifReadable(() => parsePlatform(xml).bound) ?? [];
-  const needs = needsOf(uuid, showDomain(uuid, xml).def, needsInXml(xml), platformNeedsInXml(xml));
+  const needs = {
+    ...needsOf(uuid, showDomain(uuid, xml).def, needsInXml(xml), platformNeedsInXml(xml)),
+    hardware: hardwareNeedsInXml(xml),
+  };
   return tie === undefined ? needs : { ...needs, bound: `the VM has ${tie}`.slice(0, TOLD_TEXT_MAX) };
 }

@@ -27,6 +27,7 @@ import { isGuarded } from "../domain_xml/devices/leases.ts";
 import { disksOf } from "./ownership/registered_disks.ts";
 import type { RemoteVms } from "./ownership/remote_vms.ts";
 import type { VmHolders } from "./ownership/vm_holders.ts";
+import { hardwareNeedsInXml } from "../domain_xml/checks/hardware_needs.ts";
 
 /** Dependencies of {@link Registration}. */
 export interface RegistrationOptions {
@@ -135,7 +136,10 @@ export class Registration {
     const state = host === monitor.uuid
       ? []
       : leftBehind(xml, await storage.tpm.isMirroredBy(host, tpmOf(vm, xml)));
-    return warning === undefined ? state : [...state, warning];
+    // Only a warning: a VM must be registered before it can be changed or moved.
+    const lacks = await hypervisor.offers.lacks(hardwareNeedsInXml(xml));
+    const hardware = lacks.map(({ what }) => `it cannot start here, because this host does not have ${what}`);
+    return [...state, ...warning === undefined ? [] : [warning], ...hardware];
   }
 
   /** Defines a VM that only the registry has. Returns the definition that was chosen. */

@@ -10,6 +10,7 @@ import { parse } from "./check.ts";
 import { flag, text, Uuid, UUID_RULE } from "./fields.ts";
 import { ManagedNicSchema } from "./nics.ts";
 import * as z from "./zod.ts";
+import { PART_MAX, PARTS_MAX } from "../domain_xml/checks/hardware_needs.ts";
 
 /** Messages between the two hosts of a migration. */
 
@@ -57,7 +58,9 @@ const TargetCheckSchema = z.object({
   })).max(ITEMS_MAX),
   /** Files that are copied along, and so are not among the disks. They come with COPIES_NEED. */
   copies: z.array(z.object({ path: z.string(), neededMiB: Count })).max(ITEMS_MAX).optional(),
-  /** Devices that not every host supports. */
+  /** The parts of its hardware needs (model/definition/host_offer.ts). Versions up to 0.6 ignore them. */
+  parts: z.array(z.string().max(PART_MAX)).max(PARTS_MAX).readonly().optional(),
+  /** Those that versions up to 0.6 send and check instead, with `uefi`. */
   devices: z.array(z.object({ kind: z.string().max(100), type: z.string().max(100) })).max(ITEMS_MAX)
     .optional(),
   /**

@@ -5,6 +5,7 @@ import { NEED_MAX, NEEDS_MAX } from "../model/definition/needs.ts";
 import { enumeration, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 import { MemoryBudgetSchema } from "./hosts.ts";
+import { PART_MAX, PARTS_MAX } from "../domain_xml/checks/hardware_needs.ts";
 
 /** How hosts ask each other for what the placement needs and gossip lacks. */
 
@@ -22,6 +23,15 @@ const Net = z.object({
 });
 /** See model/definition/needs.ts. Earlier versions neither send nor answer them. */
 const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();
+
+/** See model/definition/host_offer.ts. Versions up to 0.6 do not send it. */
+const Part = z.string().max(PART_MAX);
+const Hardware = z.object({
+  arch: Part,
+  emulator: Part,
+  machine: Part,
+  parts: z.array(Part).max(PARTS_MAX).readonly(),
+});
 
 export const SurveyQuestionSchema = z.object({
   vms: z.boolean().openapi({ description: "Whether the host is to describe its VMs" }),
@@ -53,6 +63,7 @@ export const SurveySchema = z.object({
     disks: z.array(Path),
     needs: Needs,
     platform: Needs,
+    hardware: Hardware.optional(),
     bound: Text.optional().openapi({ description: "What ties it to its host" }),
   })).max(HOST_VMS_MAX),
 }).openapi("Survey");

@@ -27,6 +27,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/usr/bin/gzip,/usr/bin/xz,/usr/bin/zstd,/usr/bin/bzip2,/usr/bin/lzop," +
   "/usr/sbin/sanlock,/usr/bin/qemu-io,/usr/bin/qemu-nbd,/usr/bin/ceph," +
   "/usr/bin/qemu-system-x86_64,/usr/bin/qemu-system-aarch64,/usr/libexec/qemu-kvm," + // mirror_probe.ts
+  "/usr/local/bin/qemu-system-x86_64,/usr/local/bin/qemu-system-aarch64," + // and device_probe.ts
   "/usr/sbin/bridge,/usr/sbin/dnsmasq,/usr/sbin/ip,/usr/sbin/nft,/usr/sbin/sysctl," +
   "/usr/bin/firewall-cmd,/usr/bin/journalctl,/usr/bin/rclone,/usr/bin/restic,/usr/bin/ssh," +
   "/usr/bin/systemctl,/proc/self/exe",

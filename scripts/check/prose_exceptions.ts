@@ -16,6 +16,7 @@ export const OTHER_TEXTS: Readonly<Record<string, Readonly<Record<string, readon
     "host/cpu_support.ts": ["required features"],
     "host/definition.ts": ["<disk type"],
     "libvirt/crash_cause.ts": ["assert|abort"],
+    "libvirt/device_probe.ts": ["Unknown driver"],
     "libvirt/migration/reach.ts": ["authentica"],
     "libvirt/migration/tls_files.ts": ["no tls service"],
     "libvirt/running_qemu.ts": ["START_LINE"],

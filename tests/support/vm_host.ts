@@ -167,7 +167,7 @@ export class VmHost implements AsyncDisposable {
         backupServices: forBackups,
         sockets: `${shared.root}/nbd-${monitor.uuid.slice(-8)}`,
         health: more.health,
-        ...{ hypervisor, monitor, inventory, storage, clock, log, fault },
+        ...{ hypervisor, monitor, inventory, platform, storage, clock, log, fault },
       });
       backupService.registerRecovery(hooks);
       return { ...vms, backupService };

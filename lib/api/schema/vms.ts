@@ -200,6 +200,12 @@ const CloudInit = z.strictObject({
     `guest as a new instance, but keeps its SSH host keys. An empty object removes it. ${KEPT}`,
 });
 
+export const FirmwareSchema = enumeration(
+  "Firmware",
+  "bios is machine type pc, uefi is q35. To change it to bios, an update also needs secure_boot: false",
+  Firmware,
+);
+
 export const CustomField = z.strictObject({
   name: text("Name").openapi({ minLength: 1, maxLength: CUSTOM_NAME_MAX }),
   value: text("Value").optional().openapi({ maxLength: CUSTOM_VALUE_MAX }),
@@ -222,11 +228,7 @@ export const VmdefSchema = z.strictObject({
   disks: list(Disk, DEVICES_MAX, `Disks beside the OS disk. ${upTo(EXTRA_DISKS_MAX)}`),
   nets: list(Net, DEVICES_MAX, `NICs. ${upTo(NETS_MAX)}`),
   vlanid: int16("VLAN id; 0: none", VLAN_MAX).optional(),
-  firmware: enumeration(
-    "Firmware",
-    "bios is machine type pc, uefi is q35. To change it to bios, an update also needs secure_boot: false",
-    Firmware,
-  ).optional(),
+  firmware: FirmwareSchema.optional(),
   genid: text(
     'Generation ID; empty: none; "auto": generated; else a UUID. Without this field, a new windows11 VM ' +
       "gets one, and an update of a Windows VM keeps it",

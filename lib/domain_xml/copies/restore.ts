@@ -24,6 +24,9 @@ import { DiskDevice } from "../../model/enums.ts";
 import { userDataIn, withUserData } from "../user_data.ts";
 import { withDiskHistory } from "../disk_history.ts";
 import { ifReadable } from "../xml/if_readable.ts";
+import { hardwareLacks } from "../../model/definition/host_offer.ts";
+import { hardwareNeedsInXml } from "../checks/hardware_needs.ts";
+import { withOfferedChipset, withSubstitutes } from "./substitutes.ts";
 
 /** The VM that a backup's XML is to become. */
 export interface RestoreTarget {
@@ -44,26 +47,33 @@ export function restoredXml(
   target: RestoreTarget,
 ): { readonly xml: string; readonly warnings: readonly string[] } {
   const { uuid, def, context, reach } = target;
-  if (saved === undefined) return { xml: buildDomainXml(uuid, def, context), warnings: [] };
+  if (saved === undefined) return rebuiltXml(target);
   const plain = [...target.files].filter(([path]) => isEncrypted(saved, path))
     .map(([path, file]) => `disk "${file}" is not encrypted, although "${path}" was`);
   try {
     const moved = relocated(saved, target);
     const confined = withinReach(moved, reach);
-    const xml = editDomainXml(confined, withRemovedSettings(def, parseDomainXml(confined).def), context);
-    const [problem] = [...reachesOut(xml, reach), ...platformProblems(xml, context)];
+    const edited = editDomainXml(confined, withRemovedSettings(def, parseDomainXml(confined).def), context);
+    const { xml, warnings: substituted } = withSubstitutes(edited, context);
+    const [problem] = [...reachesOut(xml, reach), ...platformProblems(xml, target)];
     if (problem !== undefined) throw new VirtxError("conflict", safe(problem));
     const lost = reachesOut(moved, reach).map((finding) => `not restored: ${finding}`);
-    return { xml: withHistory(xml, saved, uuid), warnings: [...plain, ...lost] };
+    return { xml: withHistory(xml, saved, uuid), warnings: [...plain, ...lost, ...substituted] };
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
     const warning = `its machine type and settings made with virsh are not restored: ${error.message}`;
-    const xml = withUserData(
-      buildDomainXml(uuid, def, context),
-      def.user_data ? userDataIn(saved) : undefined,
-    );
-    return { xml: withHistory(xml, saved, uuid), warnings: [...plain, warning] };
+    const rebuilt = rebuiltXml(target);
+    const xml = withUserData(rebuilt.xml, def.user_data ? userDataIn(saved) : undefined);
+    return { xml: withHistory(xml, saved, uuid), warnings: [...plain, warning, ...rebuilt.warnings] };
   }
+}
+
+function rebuiltXml(
+  { uuid, def, context }: RestoreTarget,
+): { readonly xml: string; readonly warnings: readonly string[] } {
+  const moved = withOfferedChipset(def, context.offer);
+  const { xml, warnings } = withSubstitutes(buildDomainXml(uuid, moved.def, context), context);
+  return { xml, warnings: [...moved.warnings, ...warnings] };
 }
 
 /** A copy is another VM, so the paths in the files of its original do not mean its disks. */
@@ -101,10 +111,12 @@ function relocated(saved: string, { uuid, def, files, context }: RestoreTarget):
   return document.print();
 }
 
-function* platformProblems(xml: string, context: DomainContext): Generator<string> {
-  const { machine, domainType } = parsePlatform(xml);
-  if (domainType === "kvm" && context.domainType !== "kvm") yield "this host has no KVM";
-  if (machine !== "" && context.machines?.size && !context.machines.has(machine)) {
-    yield `QEMU on this host has no machine type "${machine}"`;
+/** What keeps the XML from running here. Hardware that a rebuilt definition would lack too is no reason. */
+function* platformProblems(xml: string, target: RestoreTarget): Generator<string> {
+  const { offer, domainType } = target.context;
+  if (parsePlatform(xml).domainType === "kvm" && domainType !== "kvm") yield "this host has no KVM";
+  const [lack] = hardwareLacks(hardwareNeedsInXml(xml), offer);
+  if (lack && hardwareLacks(hardwareNeedsInXml(rebuiltXml(target).xml), offer).length === 0) {
+    yield `this host does not have ${lack.what}`;
   }
 }

@@ -47,6 +47,8 @@ export interface GuestCapabilities {
   readonly domainTypes: readonly string[];
   /** Names and aliases, such as pc-q35-7.2 and q35. */
   readonly machines: ReadonlySet<string>;
+  /** Those of them that a later QEMU will drop. */
+  readonly deprecatedMachines: ReadonlySet<string>;
 }
 
 /** Reads the result of virConnectGetCapabilities (libvirt's formatcaps). */
@@ -88,5 +90,10 @@ function parseGuest(guest: XmlElement): GuestCapabilities {
     emulator: trimmedText(child(arch, "emulator")),
     domainTypes: children(arch, "domain").map((domain) => attribute(domain, "type") ?? ""),
     machines: new Set(children(arch, "machine").map(trimmedText)),
+    deprecatedMachines: new Set(
+      children(arch, "machine").filter((machine) => attribute(machine, "deprecated") === "yes").map(
+        trimmedText,
+      ),
+    ),
   };
 }

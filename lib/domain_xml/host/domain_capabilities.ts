@@ -37,15 +37,11 @@ export interface DomainCapabilities {
   readonly cpuModels: ReadonlySet<string>;
   /** The most that a guest can get here, which is less than the physical CPU has. Undefined if unknown. */
   readonly hostCpu: CpuModel | undefined;
-  readonly diskDevices: ReadonlySet<string>;
-  readonly diskBuses: ReadonlySet<string>;
   /** Undefined, here and below, if this libvirt does not list them. */
   readonly videoModels: ReadonlySet<string> | undefined;
   readonly rngBackends: ReadonlySet<string> | undefined;
   readonly enlightenments: ReadonlySet<string> | undefined;
   readonly genid: boolean;
-  /** Whether swtpm is installed. True if this libvirt does not tell. */
-  readonly tpm: boolean;
 }
 
 /** Reads the result of virConnectGetDomainCapabilities (libvirt's formatdomaincaps). */
@@ -74,31 +70,11 @@ export function parseDomainCapabilities(xml: string): DomainCapabilities {
       children(custom, "model").filter((model) => attribute(model, "usable") === "yes").map(trimmedText),
     ),
     hostCpu: hostCpu.model === "" ? undefined : hostCpu,
-    diskDevices: enumValues(child(devices, "disk"), "diskDevice") ?? new Set(),
-    diskBuses: enumValues(child(devices, "disk"), "bus") ?? new Set(),
     videoModels: enumValues(child(devices, "video"), "modelType"),
     rngBackends: enumValues(child(devices, "rng"), "backendModel"),
     enlightenments: enumValues(descend(root, "features", "hyperv"), "features"),
     genid: isSupported(descend(root, "features", "genid")),
-    tpm: enumValues(child(devices, "tpm"), "backendModel")?.has("emulator") ?? true,
   };
-}
-
-/**
- * Kinds of devices that not every host supports, with the list of virConnectGetDomainCapabilities that has
- * the supported types.
- */
-const OFFERED = [["graphics", "type"], ["video", "modelType"], ["tpm", "backendModel"]] as const;
-
-/**
- * The types of such devices that a host supports, by kind. A kind that its libvirt does not list is left out.
- */
-export function parseOfferedDevices(xml: string): ReadonlyMap<string, ReadonlySet<string>> {
-  const devices = child(readXml(xml, "domainCapabilities"), "devices");
-  return new Map(OFFERED.flatMap(([kind, list]) => {
-    const types = enumValues(child(devices, kind), list);
-    return types === undefined ? [] : [[kind, types]];
-  }));
 }
 
 function isSupported(of: XmlElement | undefined): boolean {
@@ -106,7 +82,7 @@ function isSupported(of: XmlElement | undefined): boolean {
 }
 
 /** The values of `<enum name=…>` within an element. Empty if the element is not supported. */
-function enumValues(of: XmlElement | undefined, name: string): ReadonlySet<string> | undefined {
+export function enumValues(of: XmlElement | undefined, name: string): ReadonlySet<string> | undefined {
   if (of === undefined) return undefined;
   const values = children(of, "enum").find((candidate) => attribute(candidate, "name") === name);
   return new Set(isSupported(of) ? children(values, "value").map(trimmedText) : []);

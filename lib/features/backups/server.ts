@@ -67,6 +67,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       hypervisor,
       monitor,
       inventory,
+      platform: host.core.platform,
       storage,
       clock,
       log,

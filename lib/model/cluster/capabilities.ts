@@ -7,6 +7,7 @@
 import { entryOf, HARDWARE_FIELDS } from "../vm_fields.ts";
 
 export const BACKUP_POOLS_CAPABILITY = "backup_pools";
+export const HOST_OFFER_CAPABILITY = "host_offer";
 export const ISOLATION_CAPABILITY = "isolation";
 
 export const COLD_COPIES_CAPABILITY = "cold_copies";
@@ -25,6 +26,8 @@ export const CORE_CAPABILITIES: readonly { readonly name: string; readonly secur
   { name: "cpu_threads" },
   // It knows the OS windows11, and recovers a change of firmware.
   { name: "guest_firmware" },
+  // It publishes the virtual hardware that it offers.
+  { name: HOST_OFFER_CAPABILITY },
   // It watches other hosts, and reports their faults.
   { name: "host_watch" },
   // It takes definitions with disks on the bus `ide`.

@@ -12,4 +12,5 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   "account_controls",
   "checked_visits",
   "problem_mutes",
+  "host_offer",
 ];

@@ -7,11 +7,11 @@ import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { backupPoolWarnings } from "../../model/storage/backup.ts";
 import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
-import { DiskProvisioning, Firmware } from "../../model/enums.ts";
+import { DiskProvisioning } from "../../model/enums.ts";
 import { type FieldIssue, fieldIssue, plainIssue, VirtxError } from "../../model/error.ts";
 import { countedMiB } from "../../model/hardware.ts";
 import { chipsetOf, SOCKET_VCPUS_MAX, XAPIC_VCPUS_MAX } from "../../model/cluster/machine_type.ts";
-import { fieldOfNeed, needsIn } from "../../model/definition/needs.ts";
+import { fieldOfNeed, isAboutQemu, needsIn } from "../../model/definition/needs.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { allDisks, type DefinitionVerdict, namedDisks, vcpus, type Vmdef } from "../../model/vm.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
@@ -37,7 +37,6 @@ import { mention, messageAt, type MessageLike, msg, safe, withFields } from "../
 import { onStorage } from "../../posix/storage_error.ts";
 import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_change.ts";
 import { keepObstacles } from "./kept_disks.ts";
-import { installCommand } from "../../posix/distribution.ts";
 import { describeFree } from "../../storage/pool_room.ts";
 import { coded } from "../../model/message_codes.ts";
 import { namesakePoolWarnings } from "./namesake_pools.ts";
@@ -170,11 +169,11 @@ export class DefinitionChecker {
         ...[...obstacles, ...refused].filter(({ field }) => !known.has(field)),
         ...isRestored ? [] : doubledLuns(this.#o.storage, def, gainedDisks(def, old, plan)),
         ...rooms.flatMap(({ obstacles }) => obstacles),
-        ...this.#platform(def, old),
+        ...this.#cpuModel(def, old),
         ...isRestored || obstacles.length > 0 ? [] : await keepObstacles(this.#o.storage.paths, def, old),
         ...isRestored || arrivesFrom ? [] : upgradeObstacles(this.#o.hostsWithout, def, old, hasExisted),
         ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
-        ...isRestored ? [] : this.#machine(vm, def, old),
+        ...isRestored ? [] : this.#manyVcpus(vm, def, old),
       ],
       misnamed,
       warnings: [
@@ -365,12 +364,12 @@ export class DefinitionChecker {
     };
   }
 
-  /** Fields with values that libvirt or QEMU on this host do not support. */
-  *#platform(def: Vmdef, old: Vmdef | undefined): Generator<DefinitionObstacle> {
+  /** A CPU model that libvirt on this host does not know. */
+  *#cpuModel(def: Vmdef, old: Vmdef | undefined): Generator<DefinitionObstacle> {
     const { capabilities } = this.#o.monitor.context(def.firmware);
     if (capabilities === undefined) return; // libvirt's test driver returns none
     const { model } = def.cpudef;
-    const { knownCpuModels, firmware } = capabilities;
+    const { knownCpuModels } = capabilities;
     const known = [...CPU_MODES, ...knownCpuModels];
     // A domain of another tool may leave the model to QEMU.
     const isKnown = model === "" || model === old?.cpudef.model || known.includes(model);
@@ -380,27 +379,12 @@ export class DefinitionChecker {
       }`;
       yield { code: "invalid", field: "vmdef.cpudef.model", ...withFields("message", message) };
     }
-    if (def.tpm && !old?.tpm && !capabilities.tpm) {
-      const message =
-        msg`libvirt here cannot emulate a TPM; on Debian, install swtpm-tools and restart libvirt`;
-      yield { code: "invalid", field: "vmdef.tpm", ...withFields("message", message) };
-    }
-    if (def.firmware === Firmware.uefi && !firmware.has("efi")) {
-      const message = msg`there is no UEFI firmware on this host; ${safe(installCommand(["ovmf"]))}`;
-      yield { code: "invalid", ...fieldIssue("vmdef.firmware", message) };
-    }
   }
 
-  /** A machine type that this host lacks, or that cannot have so many vCPUs. */
-  *#machine(vm: string, def: Vmdef, old: Vmdef | undefined): Generator<DefinitionObstacle> {
+  /** More vCPUs than the machine type or the accelerator can have. */
+  *#manyVcpus(vm: string, def: Vmdef, old: Vmdef | undefined): Generator<DefinitionObstacle> {
     const { monitor } = this.#o, { machine, cpudef } = def;
-    const { machines, arch, domainType } = monitor.context(def.firmware);
-    if (machine && machine !== old?.machine && machines?.size && !machines.has(machine)) {
-      const message = msg`QEMU on this host has no machine type "${machine}"${
-        safe(didYouMean(machine, [...machines]))
-      }`;
-      yield { code: "invalid", field: "vmdef.machine", ...withFields("message", message) };
-    }
+    const { arch, domainType } = monitor.context(def.firmware);
     if (arch !== "x86_64" || vcpus(cpudef) <= Math.max(XAPIC_VCPUS_MAX, old ? vcpus(old.cpudef) : 0)) return;
     const type = machine || machineInXml(monitor.domain(vm)?.xml) || "q35";
     if (chipsetOf(type) === "q35" && domainType === "kvm") return;
@@ -471,7 +455,9 @@ export class DefinitionChecker {
 
   /** The new needs of the VM that this host does not meet now. */
   async #unequipped(vm: string, def: Vmdef, old: Vmdef | undefined): Promise<readonly FieldIssue[]> {
-    const needs = (def: Vmdef): string[] => [...needsIn(def), ...platformNeeds(def)];
+    const needs = (
+      def: Vmdef,
+    ): string[] => [...needsIn(def), ...platformNeeds(def).filter((need) => !isAboutQemu(need))];
     const had = old === undefined ? [] : needs(old);
     const lacks = await this.#o.equipment.lacks(needs(def).filter((need) => !had.includes(need)), vm);
     return lacks.map((lack) =>

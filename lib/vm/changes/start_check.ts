@@ -17,10 +17,12 @@ import { networkOf } from "../../model/network.ts";
 import { ceilSize, floorSize } from "../../model/sizes.ts";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { vlanProblem } from "./vlan_support.ts";
+import { hardwareNeedsInXml } from "../../domain_xml/checks/hardware_needs.ts";
+import { lackMessage } from "../../model/definition/host_offer.ts";
 
 /** Dependencies of {@link StartCheck}. */
 export interface StartCheckOptions {
-  readonly hypervisor: Pick<Hypervisor, "activeNetworks" | "driver">;
+  readonly hypervisor: Pick<Hypervisor, "activeNetworks" | "driver" | "offers">;
   readonly monitor: Pick<
     HostMonitor,
     "uuid" | "context" | "hasBridge" | "hasInterface" | "isShuttingDown" | "startLimits"
@@ -46,7 +48,7 @@ export class StartCheck {
 
   /** What this host lacks of the VM's needs. @param hasGuest whether its guest still has its hugepages */
   async unmetNeeds(vm: string, xml: string, hasGuest: boolean): Promise<readonly FieldIssue[]> {
-    // libvirt checks the machine type itself, and knows it for any emulator.
+    // The machine type is among its hardware, and libvirt checks the emulator itself.
     const needs = [...needsInXml(xml), ...platformNeedsInXml(xml).filter((need) => !isAboutQemu(need))]
       .filter((need) => hasGuest ? parseNeed(need).kind !== "pages" : !mayStartWithout(need));
     const lacks = await this.#o.equipment.lacks(needs, vm);
@@ -64,7 +66,15 @@ export class StartCheck {
     const { def } = showDomain(vm, xml);
     // Open vSwitch may have a bridge that the kernel shows as a plain interface.
     const exists = (name: string): boolean => monitor.hasInterface(name);
-    return limits.hasHooks ? [] : [...memoryFailures(xml, limits), ...await this.networks(def, exists)];
+    const hardware = await this.hardware(xml);
+    if (limits.hasHooks) return hardware;
+    return [...hardware, ...memoryFailures(xml, limits), ...await this.networks(def, exists)];
+  }
+
+  /** The virtual hardware that this host does not offer. A guest may have it from an earlier QEMU. */
+  async hardware(xml: string): Promise<readonly FieldIssue[]> {
+    const lacks = await this.#o.hypervisor.offers.lacks(hardwareNeedsInXml(xml));
+    return lacks.map((lack) => fieldIssue(lack.field, lackMessage(lack)));
   }
 
   /**
@@ -84,6 +94,7 @@ export class StartCheck {
   async afterChange(vm: string, xml: string, guest?: Vmdef): Promise<readonly FieldIssue[]> {
     return [
       ...await this.unmetNeeds(vm, xml, guest !== undefined),
+      ...guest ? await this.hardware(xml) : [],
       ...await (guest ? this.likelyFailures(showDomain(vm, xml).def, guest) : this.certainFailures(vm, xml)),
     ];
   }

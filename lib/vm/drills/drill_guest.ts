@@ -13,6 +13,7 @@ import { delay } from "../../std/delay.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { headroomOf } from "../../model/cluster/memory_budget.ts";
 import { ceilSize, floorSize } from "../../model/sizes.ts";
+import { hardwareNeedsInXml } from "../../domain_xml/checks/hardware_needs.ts";
 
 const POLL_MS = 1_000;
 
@@ -42,6 +43,8 @@ export async function bootDrill(
   deadlineS: number,
   signal: AbortSignal,
 ): Promise<string> {
+  const [lack] = await hypervisor.offers.lacks(hardwareNeedsInXml(xml));
+  if (lack) return `this host does not have ${lack.what}`;
   const refusal = await orRefusal(hypervisor.startTransient(xml));
   if (refusal instanceof VirtxError) {
     return refusal.kind === "refused" ? refusal.message : Promise.reject(refusal);

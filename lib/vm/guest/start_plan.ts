@@ -119,7 +119,10 @@ async function hostObstacles(
       return combined("conflict", [fieldIssue("vm", msg`it has no definition, so it ends with its guest`)]);
     }
     const guest = hasGuest ? showDomain(uuid, await hypervisor.liveXml(uuid)).def : undefined;
-    const likely = await startCheck.likelyFailures(showDomain(uuid, xml).def, guest);
+    const likely = [
+      ...hasGuest ? await startCheck.hardware(xml) : [],
+      ...await startCheck.likelyFailures(showDomain(uuid, xml).def, guest),
+    ];
     if (likely.length > 0) return combined("conflict", likely);
   }
   const unmet = await startCheck.unmetNeeds(uuid, domain.xml, hasGuest);

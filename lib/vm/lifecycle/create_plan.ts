@@ -11,7 +11,7 @@ import {
   type VmCreateOptions,
   type Vmdef,
 } from "../../model/vm.ts";
-import { type MessageLike, msg } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { Registry } from "../../registry/registry.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -38,6 +38,8 @@ import { claimResources, collectInto, type Plan, type PlanMode, refusedPlan, war
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { withIsolation } from "../../domain_xml/isolation.ts";
 import { isInNamesakePool } from "../../model/definition/free_paths.ts";
+import { withOfferedChipset, withSubstitutes } from "../../domain_xml/copies/substitutes.ts";
+import { checkHardware } from "../changes/hardware_check.ts";
 
 /** Dependencies of {@link planCreate}. */
 export interface CreatePlanOptions extends CreateSourceOptions, DiskIdentityOptions {
@@ -129,12 +131,20 @@ export async function planCreate(
   const context = await platform.context(def.firmware);
   const sourced = await source.plan({ uuid, def, requested: vmdef, provision, context });
   warnings.push(...sourced.warnings);
-  if (sourced.obstacles?.length) return refusedPlan(what, sourced.obstacles, warnings);
+  const fit = (xml: string) => withSubstitutes(xml, takesSubstitutes(source, request) ? context : {});
+  const fitted = fit(sourced.xml);
+  // A deleted VM or a promoted replica has its disks here already, and only a VM can be changed or moved.
+  const mustReturn = whole !== undefined && (whole.isRestored || arrivesFrom !== undefined);
+  const hardware = await checkHardware(o.hypervisor, fitted.xml, mustReturn ? fitted.xml : undefined);
+  warnings.push(...warningsAbout("vmdef", fitted.warnings.map(safe)), ...hardware.warnings);
+  obstacles.push(...sourced.obstacles ?? [], ...hardware.obstacles);
+  if (obstacles.length > 0) return refusedPlan(what, obstacles, warnings);
 
   const steps: CreateSteps = {
     def,
     async stage(staging, control) {
-      const { newXml, ...draft } = await sourced.stage(staging, control);
+      const { newXml: staged, ...draft } = await sourced.stage(staging, control);
+      const newXml = fit(staged).xml;
       if (request.ova !== undefined) await requireUnusedUuid(o, request, what); // staging can take hours
       return {
         op: "create",
@@ -145,7 +155,7 @@ export async function planCreate(
           edit(request.isolated ? withIsolation(newXml, Date.now()) : newXml),
         ),
         ...whole && whole.secretXml !== sourced.xml &&
-          { secret: { newXml: withNewDevices(storage, whole.secretXml) } },
+          { secret: { newXml: withNewDevices(storage, fit(whole.secretXml).xml) } },
         ...whole && { arrivesFrom },
         provision: whole ? [] : provision,
         remove: new Map(),
@@ -172,7 +182,7 @@ export async function planCreate(
   const effects = whole?.hasOwnEffects
     ? []
     : await o.associations.effectsOf({ uuid, before: undefined, after: def });
-  const startFailures = request.starts ? await o.startCheck.afterChange(uuid, sourced.xml) : [];
+  const startFailures = request.starts ? await o.startCheck.afterChange(uuid, fitted.xml) : [];
   return { what, steps, obstacles: [], warnings, effects, startFailures };
 }
 
@@ -206,8 +216,16 @@ async function adaptRequest(
   const { arch } = o.monitor.context(identified.def.firmware);
   const adapted = forArchitecture(identified.def, arch);
   warnings.push(...adapted.warnings);
-  const vmdef = await platform.resolve(adapted.def, undefined, collectInto(warnings, "vmdef.cpudef.model"));
+  const offer = takesSubstitutes(source, request) ? await o.hypervisor.offers.current() : undefined;
+  const offered = withOfferedChipset(adapted.def, offer);
+  warnings.push(...warningsAbout("vmdef.machine", offered.warnings.map(safe)));
+  const vmdef = await platform.resolve(offered.def, undefined, collectInto(warnings, "vmdef.cpudef.model"));
   return { vmdef, edit: (xml) => userData.edit(xml), obstacles: identified.obstacles };
+}
+
+/** A replica's request describes the VM as its source has it. */
+function takesSubstitutes(source: CreateSource, { arrivesFrom }: CreateRequest): boolean {
+  return source.takesSubstitutes === true || arrivesFrom !== undefined;
 }
 
 /** The generated paths that lead into a pool with the VM's name. `createRenumbering` then replaces them. */

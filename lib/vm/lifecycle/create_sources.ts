@@ -53,6 +53,8 @@ export interface CreateSource {
   readonly hasExisted?: boolean;
   /** Set if it brings a whole domain XML. */
   readonly definition?: WholeDefinition;
+  /** Whether it was made for another host or QEMU, and gets the nearest hardware that this one has. */
+  readonly takesSubstitutes?: boolean;
   readonly userData?: StoredUserData | undefined;
   /** Tells the disks where their content is, if their `source` alone does not. */
   withContents?(def: Vmdef): Vmdef;
@@ -198,6 +200,7 @@ function snapshotSource(
   };
   return {
     hasExisted: true,
+    takesSubstitutes: true,
     userData: machine.userData,
     withContents(def) {
       const [osdisk = def.osdisk, ...disks] = allDisks(def).map(withContent);
@@ -228,6 +231,7 @@ function snapshotSource(
 
 function backupSource(o: CreateSourceOptions, from: BackedUpDisk): CreateSource {
   return {
+    takesSubstitutes: true,
     async plan({ uuid, def, context }) {
       const { fittedToLibvirt, planRestore } = await import("../changes/restoring.ts");
       let operation: OperationControl | undefined;
@@ -257,6 +261,7 @@ function importSource(
   const { storage } = o;
   return {
     hasExisted: true,
+    takesSubstitutes: true,
     async plan(vm) {
       const { uuid, def, context } = vm;
       const guest = await o.hooks.planImport?.({ options: request, def, context });

@@ -35,6 +35,7 @@ export function fileImport(
     source: {
       what: msg`import VM "${def.name}"`,
       hasExisted: true,
+      takesSubstitutes: true,
       definition: {
         secretXml,
         mayBeBases: allDisks(def).map(({ path }) => path).filter((path) => !written.includes(path)),
@@ -83,6 +84,7 @@ export function undeletedVm(
     source: {
       what: msg`define VM "${def.name}" again`,
       hasExisted: true,
+      takesSubstitutes: true,
       // The VM had all its disks when it was deleted.
       definition: { secretXml, mayBeBases: paths, isRestored: true, hasOwnEffects: true, excuses },
       plan: () =>

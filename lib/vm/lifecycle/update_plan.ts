@@ -61,6 +61,8 @@ import { withDiskHistory } from "../../domain_xml/disk_history.ts";
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { withIsolation, withoutIsolation } from "../../domain_xml/isolation.ts";
 import type { VmWork } from "../changes/work.ts";
+import { withSubstitutes } from "../../domain_xml/copies/substitutes.ts";
+import { checkHardware } from "../changes/hardware_check.ts";
 
 /** Dependencies of {@link planUpdate}. */
 export interface UpdatePlanOptions
@@ -224,7 +226,10 @@ export async function planUpdate(
 
   // The new domain XML, and how the guest follows it.
   const replacesFirmware = changesFirmware(vmdef, old);
-  const edited = (before: string): string => {
+  // An earlier definition may be from before an upgrade of QEMU.
+  const fit = (xml: string) =>
+    withSubstitutes(xml, !hasGuest && (goesBack || source.replacesDisks) ? context : {});
+  const requestedXml = (before: string): string => {
     const changed = editXml(replacesFirmware ? withSnapshotFirmware(before, old) : before, def, context);
     const linked = request.isolated === undefined
       ? changed
@@ -234,7 +239,10 @@ export async function planUpdate(
     const layered = snapshots.edit(withDiskHistory(linked, before));
     return withNewDevices(storage, userData.edit(source.edit?.(layered) ?? layered), before);
   };
-  const newXml = edited(xml);
+  const { xml: newXml, warnings: substituted } = fit(requestedXml(xml));
+  const hardware = await checkHardware(o.hypervisor, newXml, xml);
+  warnings.push(...warningsAbout("vmdef", substituted.map(safe)), ...hardware.warnings);
+  if (hardware.obstacles.length > 0) return refusedPlan(what, hardware.obstacles, warnings);
   const guest = hasGuest ? await edit.preview(xml, newXml) : undefined;
   if (guest?.obstacles.length) {
     return { ...refusedPlan(what, guest.obstacles, warnings), guestSteps: guest.steps };
@@ -255,7 +263,8 @@ export async function planUpdate(
       vm: uuid,
       oldXml: xml,
       newXml,
-      ...secretXml !== undefined && { secret: { oldXml: secretXml, newXml: edited(secretXml) } },
+      ...secretXml !== undefined &&
+        { secret: { oldXml: secretXml, newXml: fit(requestedXml(secretXml)).xml } },
       provision: snapshots.provision,
       remove: new Map([
         ...[...remove].filter(([path]) => !snapshots.retained.includes(path)),

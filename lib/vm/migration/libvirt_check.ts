@@ -1,10 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import {
-  type GuestCapabilities,
-  parseCapabilities,
-  parseDomainCapabilities,
-  parseOfferedDevices,
-} from "../../domain_xml/mod.ts";
+import { type GuestCapabilities, parseCapabilities, parseDomainCapabilities } from "../../domain_xml/mod.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { affectedVersions, hasDefect } from "../../model/engine_defects.ts";
 import { hasFeature } from "../../model/engine_features.ts";
@@ -13,7 +8,9 @@ import { orRefusal, VirtxError } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
 import { dotted } from "../../model/version_number.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
-import type { Obstacles } from "./migration_obstacles.ts";
+import type { ObstacleCode, Obstacles } from "./migration_obstacles.ts";
+import { type HostOffers, learnOffer } from "../../libvirt/host_offers.ts";
+import { type HardwareLack, hardwareLacks, lackMessage } from "../../model/definition/host_offer.ts";
 
 /** The libvirt that is asked whether it can run a VM: this host's, or another host's. */
 export type AskedLibvirt =
@@ -30,6 +27,7 @@ export type AskedLibvirt =
   & {
     /** Only known for this host's. */
     readonly libvirtVersion?: number;
+    readonly offers?: Pick<HostOffers, "current" | "lacks">;
   };
 
 /**
@@ -65,7 +63,7 @@ async function platform(
   request: TargetCheck,
   obstacles: Obstacles,
 ): Promise<GuestCapabilities | undefined> {
-  const { arch, domainType, machine } = request;
+  const { arch, domainType } = request;
   const { guests } = parseCapabilities(await libvirt.capabilities());
   const guest = guests.find((candidate) => candidate.arch === arch);
   if (guest === undefined) {
@@ -77,12 +75,33 @@ async function platform(
     "domain_type",
     msg`domains of type ${domainType} cannot run here, but ${safe(guest.domainTypes.join(", "))}`,
   );
-  const known = obstacles.require(
-    machine === "" || guest.machines.has(machine),
-    "machine",
-    msg`this QEMU has no machine type ${safe(machine)}`,
-  );
-  return typed && known ? guest : undefined;
+  const lacks = await lackingHardware(libvirt, request, request.emulator || guest.emulator);
+  for (const lack of lacks) obstacles.require(false, LACK_CODES[lack.kind] ?? "lacking", lackMessage(lack));
+  return typed && lacks.every(({ kind }) => kind !== "machine") ? guest : undefined;
+}
+
+const LACK_CODES: Readonly<Record<string, ObstacleCode>> = {
+  machine: "machine",
+  firmware: "firmware",
+  loader: "firmware",
+};
+
+async function lackingHardware(
+  libvirt: AskedLibvirt,
+  { arch, machine, parts, uefi, devices = [] }: TargetCheck,
+  emulator: string,
+): Promise<readonly HardwareLack[]> {
+  if (machine === "") return []; // libvirt's test driver
+  const ofOlderSource = [
+    ...uefi ? ["firmware:efi"] : [],
+    ...devices.map(({ kind, type }) => `${kind}:${type}`),
+  ];
+  const needs = { arch, emulator, machine, parts: parts ?? ofOlderSource };
+  const own = await libvirt.offers?.current();
+  if (libvirt.offers && own?.arch === arch && own.emulator === emulator) {
+    return await libvirt.offers.lacks(needs);
+  }
+  return hardwareLacks(needs, await learnOffer(libvirt, { arch, emulator }));
 }
 
 async function unique(
@@ -100,7 +119,7 @@ async function unique(
   obstacles.require(known.every(({ uuid }) => uuid !== vm), "defined", msg`the VM is known to libvirt here`);
 }
 
-/** Checks the machine type and the processor. */
+/** Checks QEMU's version, the number of vCPUs and the processor. */
 async function machineAndProcessor(
   libvirt: AskedLibvirt,
   request: TargetCheck,
@@ -137,23 +156,12 @@ async function machineAndProcessor(
     obstacles.require(false, "emulator", msg`${safe(kind.emulator)}: ${offered.detail}`);
     return;
   }
-  const { firmware, maxVcpus } = parseDomainCapabilities(offered);
-  obstacles.require(!request.uefi || firmware.has("efi"), "firmware", msg`there is no UEFI firmware here`);
+  const { maxVcpus } = parseDomainCapabilities(offered);
   obstacles.require(
     maxVcpus === 0 || request.vcpus <= maxVcpus,
     "vcpus",
     msg`${request.vcpus} virtual CPUs are more than ${safe(machine)} can have here: ${maxVcpus}`,
   );
-  const devices = parseOfferedDevices(offered);
-  for (const { kind, type } of request.devices ?? []) {
-    obstacles.require(
-      devices.get(kind)?.has(type) ?? true,
-      "lacking",
-      msg`there is no ${
-        safe(kind)
-      } of type "${type}" here, for which software is missing; install it, or change the device first`,
-    );
-  }
   if (cpu === "") return;
   const comparison = await orRefusal(libvirt.compareCpu(cpu, kind));
   const reason = comparison instanceof VirtxError

@@ -46,7 +46,7 @@ export const OBSTACLES = {
   machine: "its QEMU lacks the machine type",
   emulator: "QEMU is elsewhere there",
   qemu_version: "its QEMU is older, or known to refuse such guests (soft)",
-  firmware: "it lacks UEFI firmware",
+  firmware: "it lacks the firmware",
   lacking: "its QEMU or libvirt lacks what a device of the VM needs",
   settings: "its libvirt is older, and drops settings that the guest can do without (soft)",
   object: "its libvirt lacks a secret, network filter or storage pool that the VM needs",

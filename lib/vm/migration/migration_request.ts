@@ -47,6 +47,7 @@ import { readStreams } from "../../domain_xml/copies/streams.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 import { isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
+import { hardwareNeedsInXml, PARTS_MAX } from "../../domain_xml/checks/hardware_needs.ts";
 
 /** The description of a VM with which other hosts are asked to take it. */
 export interface MigrationRequest {
@@ -152,6 +153,10 @@ export async function describeForTarget(
       cpu,
       disks: identified,
       ...(copied.length > 0 && { copies: copied.map(({ path, neededMiB }) => ({ path, neededMiB })) }),
+      parts: [...new Set([xml, definition].flatMap((one) => hardwareNeedsInXml(one).parts))].slice(
+        0,
+        PARTS_MAX,
+      ),
       devices: platform.devices,
       objects: platform.objects,
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),

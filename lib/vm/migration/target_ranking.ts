@@ -9,12 +9,15 @@ import { placementHost, residentsOf } from "../../placement/from_inventory.ts";
 import { Placement } from "../../placement/placement.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
+import type { ClusterPlatform } from "../../host/cluster_platform.ts";
+import { Offers } from "../../placement/offers.ts";
 
 /** Dependencies of {@link TargetRanking}. */
 export interface TargetRankingOptions {
   readonly inventory: Pick<Inventory, "host" | "hosts" | "vm" | "vms" | "claimsOf">;
   readonly monitor: Pick<HostMonitor, "uuid" | "domain">;
   readonly hostSettings: Pick<HostSettingsRecords, "all">;
+  readonly platform?: Pick<ClusterPlatform, "offers">;
   /** The target of each migration that is under way from this host, by VM. */
   readonly departures: () => ReadonlyMap<string, string>;
 }
@@ -82,8 +85,13 @@ export class TargetRanking {
     return { ...target, obstacles };
   }
 
-  async #rank({ vm: uuid, arch, memoryMiB, hugepages, vcpus, isDormant, ignoresMemory }: TargetCheck) {
-    const { inventory, monitor, hostSettings } = this.#o;
+  async #rank(check: TargetCheck) {
+    const { vm: uuid, arch, emulator, machine, parts = [] } = check;
+    const { memoryMiB, hugepages, vcpus, isDormant, ignoresMemory } = check;
+    const { inventory, monitor, hostSettings, platform } = this.#o;
+    // A host that seems to lack its hardware comes last. If it is asked, its own answer counts.
+    const offers = platform && new Offers(await platform.offers());
+    const lacking = offers?.lacking({ arch, emulator, machine, parts }, "all");
     const settings = await hostSettings.all();
     const memoryOf = (vm: string) => monitor.domain(vm)?.stats.memory_capacity;
     const placement = new Placement(
@@ -100,6 +108,7 @@ export class TargetRanking {
     const verdicts = placement.rank({
       ...this.#resident(uuid),
       arch,
+      lacking,
       memoryMiB,
       hugepages,
       vcpus,

@@ -95,6 +95,7 @@ export function createMigrationParts(
     inventory,
     monitor,
     hostSettings,
+    platform: options.platform,
     departures: () => migrations.departures(),
   });
   const planner = new MigrationPlanner({

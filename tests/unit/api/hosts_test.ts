@@ -124,6 +124,7 @@ Deno.test("hosts are listed with their capabilities", async () => {
     "cpu_threads",
     "fs_freeze",
     "guest_firmware",
+    "host_offer",
     "host_watch",
     "ide_disks",
     "isolation",

@@ -138,7 +138,7 @@ Deno.test("host get shows the host's capabilities", async () => {
   const { stdout } = await virtx("host get virt1");
   assert.match(
     stdout,
-    /^Capabilities +attended_reboot\s+backup_pools\s+cold_copies\s+cordon\s+cpu_threads\s+fs_freeze\s+guest_firmware\s+ha\s+host_watch\s+ide_disks\s+isolation\s+kept_disks\s+large_objects\s+message_fields\s+ordered_batches\s+ownership_records\s+retained_disks\s+sample\s+skip_backup\s+user_data$/m,
+    /^Capabilities +attended_reboot\s+backup_pools\s+cold_copies\s+cordon\s+cpu_threads\s+fs_freeze\s+guest_firmware\s+ha\s+host_offer\s+host_watch\s+ide_disks\s+isolation\s+kept_disks\s+large_objects\s+message_fields\s+ordered_batches\s+ownership_records\s+retained_disks\s+sample\s+skip_backup\s+user_data$/m,
   );
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
   assert.deepEqual(capabilities, [
@@ -150,6 +150,7 @@ Deno.test("host get shows the host's capabilities", async () => {
     "fs_freeze",
     "guest_firmware",
     "ha",
+    "host_offer",
     "host_watch",
     "ide_disks",
     "isolation",

@@ -37,7 +37,13 @@ Deno.test("values that the test driver does not report are undefined or empty", 
     pageSizesKiB: [4, 8, 2048, 1_048_576],
   });
   assert.deepEqual(guests, [
-    { arch: "i686", emulator: "/usr/bin/test-hv", domainTypes: ["test"], machines: new Set() },
+    {
+      arch: "i686",
+      emulator: "/usr/bin/test-hv",
+      domainTypes: ["test"],
+      machines: new Set(),
+      deprecatedMachines: new Set(),
+    },
   ]);
 });
 
@@ -61,12 +67,9 @@ Deno.test("the capabilities of a machine type are read from libvirt 9.0", () => 
     cpuModes: new Set(["maximum", "host-model", "custom"]),
     cpuModels: [true, false],
     knownCpuModels: [true, true],
-    diskDevices: new Set(["disk", "cdrom", "floppy", "lun"]),
-    diskBuses: new Set(["fdc", "scsi", "virtio", "usb", "sata"]),
     videoModels: new Set(["vga", "cirrus", "vmvga", "qxl", "virtio", "none", "bochs", "ramfb"]),
     rngBackends: new Set(["random", "egd", "builtin"]),
     genid: true,
-    tpm: false,
   });
   assert.ok(!q35.cpuModels.has("EPYC"), "not usable there");
 });

@@ -67,7 +67,7 @@ Deno.test("each host finds the same best CPU model and machine type", async () =
   }
 });
 
-Deno.test("a host is no failover target without the machine type, the emulator or numad", async () => {
+Deno.test("a host is no failover target without the machine type, a device, the emulator or numad", async () => {
   await using scene = await VmHost.start();
   const equipment = new Equipment({
     libc: { findKernelFile: () => undefined, kernelNames: () => [] },
@@ -75,6 +75,15 @@ Deno.test("a host is no failover target without the machine type, the emulator o
     monitor: { context: () => OLD, domains: () => scene.host.monitor.domains() },
     mappingsFile: "",
   });
+  const machines = [...OLD.machines ?? []];
+  const offer = {
+    arch: "x86_64",
+    emulator: OFFERED.emulator,
+    machines,
+    deprecated: [],
+    missing: { pc: ["video:qxl"] },
+  };
+  scene.host.hypervisor.offers.current = () => Promise.resolve(offer);
   const why = (xml: string): Promise<string | undefined> =>
     lacking({ equipment, hypervisor: scene.host.hypervisor } as unknown as HaParts, {
       uuid: VM,
@@ -84,6 +93,7 @@ Deno.test("a host is no failover target without the machine type, the emulator o
   assert.equal(await why(xml), undefined);
   assert.match(await why(xml.replace("</os>", "<future/></os>")) ?? "", /needs settings .* os\/future/);
   assert.match(await why(xml.replaceAll("-7.2", "-10.0")) ?? "", /machine type pc-i440fx-10\.0/);
+  assert.match(await why(buildDomainXml(VM, { ...def, video: "qxl" }, NEW)) ?? "", /video card qxl/);
   assert.match(await why(xml.replace(OFFERED.emulator, "/usr/libexec/qemu-kvm")) ?? "", /emulator/);
   assert.match(
     await why(buildDomainXml(VM, { ...def, numa: { placement: true } }, NEW)) ?? "",

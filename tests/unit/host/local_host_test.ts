@@ -28,7 +28,13 @@ function capabilities(...guests: [arch: string, domainTypes: string[]][]): Capab
       numaNodes: 2,
       pageSizesKiB: [4],
     },
-    guests: guests.map(([arch, domainTypes]) => ({ arch, domainTypes, emulator: "", machines: new Set() })),
+    guests: guests.map(([arch, domainTypes]) => ({
+      arch,
+      domainTypes,
+      emulator: "",
+      machines: new Set(),
+      deprecatedMachines: new Set(),
+    })),
   };
 }
 

@@ -44,6 +44,7 @@ Deno.test("a running VM whose definition cannot be read fails the plan for the l
   const silent = () => Promise.reject(new VirtxError("unreachable", "it does not answer"));
   const facts = new ClusterFacts({
     hostUuid: HERE,
+    platform: { offers: () => Promise.resolve(new Map()) },
     inventory,
     hostSettings,
     registry: new Registry({ tree: shared.tree, hostUuid: HERE }),

@@ -17,6 +17,7 @@ import type { Backup } from "../../../model/storage/backup.ts";
 import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import { defaultBackup, originalWarning } from "../model/vault.ts";
 import { bandwidthIn } from "./backup_flags.ts";
+import { HARDWARE_FLAGS } from "./hardware_flags.ts";
 
 /** `backup restore`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -66,6 +67,13 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       );
     }
     return await restoreAsNewVm(restore, directory);
+  }
+  const setting = HARDWARE_FLAGS.find(({ name }) => input.flag(name));
+  if (setting) {
+    throw new VirtxError(
+      "invalid",
+      `--${setting.name} is for a new VM. In place, a VM keeps its definition: change that with virtx vm update`,
+    );
   }
   if ("cstate" in vm && vm.cstate !== HostState.active) {
     throw new VirtxError(

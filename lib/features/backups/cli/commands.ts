@@ -3,6 +3,7 @@ import type { Argument, Command } from "../../../cli/core/command.ts";
 import { EXCLUDE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
 import { GUEST_FILE_FLAGS, GUEST_PATH } from "../../../cli/commands/guest_files.ts";
 import { DUPLICATE_NAME } from "../../../cli/commands/vm_definition.ts";
+import { HARDWARE_FLAGS } from "./hardware_flags.ts";
 
 const OF_VM: Argument = { ...VM, summary: "Name or UUID, even of a deleted VM" };
 const BACKUP: Argument = { name: "backup", summary: "The backup name, from backup list", kind: "word" };
@@ -71,6 +72,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         name: "isolated",
         summary: "Isolate it from all networks until vm reconnect. A new VM does not need its networks then",
       },
+      ...HARDWARE_FLAGS,
       DUPLICATE_NAME,
       { name: "start", summary: "Start the new VM" },
       { name: "restart", summary: "In place: power the VM off if it runs, and start it afterwards" },

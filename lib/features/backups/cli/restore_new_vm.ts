@@ -24,6 +24,9 @@ import { networkIssue, networkName } from "../model/restore/networks.ts";
 import { reconnectedNets } from "./restored_nets.ts";
 import { planOnHost, type Restore, showCopy, shownIn, showNotes, showSteps } from "./restore_plans.ts";
 import { isFieldTooNew } from "../../../model/older_texts.ts";
+import { Firmware } from "../../../model/enums.ts";
+import { VIDEO_MODELS } from "../../../model/hardware.ts";
+import { given } from "../../../std/given.ts";
 
 /** How many hosts are asked in search of an upgraded one. */
 const HOST_TRIES = 16;
@@ -32,7 +35,7 @@ const HOST_TRIES = 16;
 export async function restoreAsNewVm(restore: Restore, directory: Directory): Promise<ExitCode> {
   const { context, input, cluster, source } = restore;
   const { backup } = source;
-  const choice = withNets(restore, { ...restore.choice, name: input.string("name") });
+  const choice = withNets(restore, { ...restore.choice, name: input.string("name"), ...hardwareIn(input) });
   if (choice.name !== undefined) requireNewName(choice.name);
   const wanted = input.string("host");
   const host = wanted === undefined
@@ -48,6 +51,7 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   if (verdict === undefined) return await onOlderHost(restore, choice);
   const shown = shownIn(verdict);
   showNetworkRemedies(restore, verdict);
+  showHardwareRemedies(restore, verdict);
   if (input.flag("dry-run")) {
     await printDryDefinition(context, verdict.vmdef);
     if (!context.options.quiet) showSteps(context, shown);
@@ -76,6 +80,37 @@ function showNetworkRemedies({ context }: Restore, verdict: RestoreVerdict): voi
       `hint: --net from=${name},bridge=NAME connects the NICs on ${name} elsewhere; --isolated does without them`,
     ));
   }
+}
+
+/** The flag that changes each field which a host may refuse. */
+const FLAG_OF_FIELD: Readonly<Record<string, string>> = {
+  "vmdef.machine": "--machine TYPE",
+  "vmdef.video": "--video MODEL",
+  "vmdef.cpudef.model": "--cpu-model MODEL",
+  "vmdef.firmware": "--firmware bios",
+  "vmdef.secure_boot": "--no-secure-boot",
+  "vmdef.tpm": "--no-tpm",
+};
+
+function showHardwareRemedies({ context }: Restore, { obstacles }: RestoreVerdict): void {
+  const flags = new Set(obstacles.flatMap(({ field }) => FLAG_OF_FIELD[field] ?? []));
+  if (flags.size === 0 || context.options.quiet) return;
+  context.err.line(`hint: the restore can give the VM other hardware: ${[...flags].join(" ")}`);
+}
+
+/** Nothing without such a flag, because hosts up to 0.6 refuse the field. */
+function hardwareIn(input: Input): Pick<NewVmChoice, "hardware"> {
+  const machine = input.string("machine");
+  const firmware = input.string("firmware");
+  const hardware = given({
+    machine: machine === "none" ? "" : machine,
+    video: VIDEO_MODELS.find((model) => model === input.string("video")),
+    cpu_model: input.string("cpu-model"),
+    firmware: firmware === undefined ? undefined : firmware === "uefi" ? Firmware.uefi : Firmware.bios,
+    secure_boot: input.flag("no-secure-boot") ? false : undefined,
+    tpm: input.flag("no-tpm") ? false : undefined,
+  });
+  return Object.keys(hardware).length > 0 ? { hardware } : {};
 }
 
 /** Adds the NICs as --net and --remove-net leave them. */

@@ -7,7 +7,14 @@ import { BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { flag, hostWish, int32, text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { DefinitionQuerySchema } from "../../../api/schema/queries.ts";
-import { CustomField, DefinitionVerdictSchema, Net, VmdefSchema } from "../../../api/schema/vms.ts";
+import {
+  CustomField,
+  DefinitionVerdictSchema,
+  FirmwareSchema,
+  Net,
+  VmdefSchema,
+} from "../../../api/schema/vms.ts";
+import { VIDEO_MODELS } from "../../../model/hardware.ts";
 
 const DISKS_MAX = EXTRA_DISKS_MAX + 1;
 const SavedDisk = text("A disk of the backup: its path, name, ID or file name at that time");
@@ -57,6 +64,16 @@ export const BackupRestoreOptionsSchema = z.strictObject({
     .openapi({
       description: "Custom fields to add or change",
     }),
+  hardware: z.strictObject({
+    machine: text("QEMU's machine type, or pc or q35; empty: not pinned").max(64).optional(),
+    video: z.enum(VIDEO_MODELS).optional().openapi({ description: "Its video card" }),
+    cpu_model: text("As cpudef.model").max(64).optional(),
+    firmware: FirmwareSchema.optional(),
+    secure_boot: flag("Whether it has Secure Boot").optional(),
+    tpm: flag("Whether it has a TPM").optional(),
+  }).openapi("RestoredHardware").optional().openapi({
+    description: "Instead of these settings in the backup",
+  }),
   start: flag("Start it afterwards. If only that fails, it is a warning").default(false),
 }).openapi("BackupRestoreOptions");
 

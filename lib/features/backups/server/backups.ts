@@ -76,6 +76,7 @@ import { allWarnings, mention, type Message, type MessageLike, msg, safe } from 
 import { labelBackup } from "../../../storage/backups/labels.ts";
 import type { RunningWork, VmQueue } from "../../../vm/queue/queue.ts";
 import { confirmRight } from "../../../access/waiting_change.ts";
+import type { ClusterPlatform } from "../../../host/cluster_platform.ts";
 
 /**
  * Dependencies of {@link Backups}.
@@ -99,6 +100,7 @@ export type BackupsOptions = OriginalOptions & SnapshotBackupOptions & {
   readonly store: BackupStore;
   readonly images: Images;
   readonly inventory: Inventory;
+  readonly platform: Pick<ClusterPlatform, "offers">;
   readonly queue: VmQueue;
   readonly associations: Pick<VmAssociations, "toRecord">;
   readonly backupServices: BackupObjects & Pick<BackupServices, "slots" | "olderHosts">;

@@ -99,7 +99,8 @@ export class Drills implements DrillUseCases {
       chains.set(path, await store.overlay(backup, disk, { file, group, held }));
     }
     const saved = await store.readState(backup, BACKUP_XML), def = withFiles(backup.def, files);
-    const target = { uuid, def, files, context: monitor.context(def.firmware), reach: shared.reach };
+    const context = { ...monitor.context(def.firmware), offer: await hypervisor.offers.current() };
+    const target = { uuid, def, files, context, reach: shared.reach };
     const { xml, warnings } = restoredXml(saved && new TextDecoder().decode(saved), target);
     for (const warning of warnings) control?.warn(warning);
     let hasPassed = false;

@@ -13,10 +13,23 @@ import type { BackupStore } from "../../../storage/backups/backup_store.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import type { SharedDefinitions } from "../../../vm/changes/shared_definitions.ts";
 import { validPlan } from "./restores.ts";
+import type { Inventory } from "../../../cluster/inventory/inventory.ts";
+import { hardwareNeedsInXml } from "../../../domain_xml/checks/hardware_needs.ts";
+import { withOfferedChipset } from "../../../domain_xml/copies/substitutes.ts";
+import type { ClusterPlatform } from "../../../host/cluster_platform.ts";
+import { chipsetOf } from "../../../model/cluster/machine_type.ts";
+import {
+  hardwareLacks,
+  type HardwareNeeds,
+  isReplaceable,
+  lackMessage,
+} from "../../../model/definition/host_offer.ts";
 
 interface RestorabilityOptions {
-  readonly hypervisor: Pick<Hypervisor, "schema">;
-  readonly monitor: Pick<HostMonitor, "context">;
+  readonly hypervisor: Pick<Hypervisor, "offers" | "schema">;
+  readonly platform: Pick<ClusterPlatform, "offers">;
+  readonly monitor: Pick<HostMonitor, "context" | "uuid">;
+  readonly inventory: Pick<Inventory, "hosts">;
   readonly storage: Pick<
     Storage,
     "backups" | "pools" | "restoreAlerts" | "states" | "tpm" | "trash" | "variables"
@@ -88,13 +101,32 @@ export class Restorability {
     try {
       const def = validPlan({ backup, backups: [backup] }, {}).vmdef;
       const from = restoredFrom(def) ?? { vm: backup.vm, name: backup.name, disk: 0 };
-      const target = { uuid: backup.vm, def, context: monitor.context(def.firmware) };
-      await fittedToLibvirt(hypervisor, await planRestore(this.o, from, target), def);
+      const offer = await hypervisor.offers.current();
+      const context = { ...monitor.context(def.firmware), offer };
+      const target = { uuid: backup.vm, def: withOfferedChipset(def, offer).def, context };
+      const { newXml } = await fittedToLibvirt(hypervisor, await planRestore(this.o, from, target), def);
+      return await this.#lackingHardware(hardwareNeedsInXml(newXml));
     } catch (error) {
       if (!(error instanceof VirtxError)) throw error;
       if (error.code === "no_such_backup") return undefined; // it has just been deleted
       if (error.kind !== "invalid" && error.kind !== "conflict") throw error;
       return error.issues.map(({ field, message }) => `${field} ${message}`).join("; ") || error.message;
     }
+  }
+
+  /** A restore goes to any host that can run the VM. */
+  async #lackingHardware(needs: HardwareNeeds): Promise<string | undefined> {
+    const { hypervisor, platform, inventory, monitor } = this.o;
+    const lacks = await hypervisor.offers.lacks(needs);
+    if (lacks.length === 0) return undefined;
+    const offers = await platform.offers();
+    const others = [...inventory.hosts()].filter(({ uuid, def }) =>
+      uuid !== monitor.uuid && def.cpuarch.arch === needs.arch
+    );
+    const elsewhere = { ...needs, emulator: "", machine: chipsetOf(needs.machine) };
+    if (others.some(({ uuid }) => hardwareLacks(elsewhere, offers.get(uuid)).every(isReplaceable))) {
+      return undefined;
+    }
+    return lacks.map((lack) => String(lackMessage(lack))).join("; ");
   }
 }

@@ -281,7 +281,8 @@ export class Restores {
  */
 export function validPlan(source: RestoreSource, choice: NewVmChoice): RestorePlan {
   const plan = planNewVm(source, choice);
-  const unchanged = planNewVm(source, { ...choice, nets: undefined, custom: undefined }).vmdef;
+  const unchanged =
+    planNewVm(source, { ...choice, nets: undefined, custom: undefined, hardware: undefined }).vmdef;
   const problem = newNameProblem(plan.vmdef.name, choice.name === undefined);
   const ofRules = validateVmdef(plan.vmdef);
   const ofChanges = validateVmdef(withStrictLimits(plan.vmdef), {

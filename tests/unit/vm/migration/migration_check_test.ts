@@ -272,7 +272,7 @@ const SEEDED: readonly {
   {
     what: "a machine type of a newer QEMU",
     code: "machine",
-    says: /no machine type pc-i440fx-99/,
+    says: /not have the machine type pc-i440fx-99/,
     guest: { machine: "pc-i440fx-99" },
   },
   {
@@ -298,7 +298,7 @@ const SEEDED: readonly {
   {
     what: "no UEFI",
     code: "firmware",
-    says: /no UEFI/,
+    says: /not have UEFI firmware/,
     libvirt: {
       domainCapabilities: () =>
         Promise.resolve(
@@ -312,13 +312,13 @@ const SEEDED: readonly {
   {
     what: "no swtpm",
     code: "lacking",
-    says: /no tpm of type "emulator" here/,
+    says: /not have the TPM emulator/,
     guest: { devices: [{ kind: "tpm", type: "emulator" }, { kind: "video", type: "virtio" }] },
   },
   {
     what: "QEMU without SPICE",
     code: "lacking",
-    says: /no graphics of type "spice" here/,
+    says: /not have the display spice/,
     guest: { devices: [{ kind: "graphics", type: "vnc" }, { kind: "graphics", type: "spice" }] },
     libvirt: {
       domainCapabilities: () =>
@@ -326,6 +326,12 @@ const SEEDED: readonly {
           fixture("domain_xml/libvirt-9.0/domcapabilities-pc.xml").replace("<value>spice</value>", ""),
         ),
     },
+  },
+  {
+    what: "a part that only a source from 0.7 on names",
+    code: "lacking",
+    says: /not have the TPM emulator/,
+    guest: { parts: ["tpm:emulator", "future:device"] },
   },
   { what: "too many virtual CPUs", code: "vcpus", says: /4000 virtual CPUs/, guest: { vcpus: 4_000 } },
   {

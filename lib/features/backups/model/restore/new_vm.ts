@@ -30,19 +30,34 @@ import {
   type RestoreSource,
 } from "./plan.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
+import { changesFirmware } from "../../../../model/definition/firmware.ts";
+import { Firmware } from "../../../../model/enums.ts";
+import type { VideoModel } from "../../../../model/hardware.ts";
 
 export interface NewVmChoice extends DiskChoice {
   /** Makes it a copy. Without it, the deleted VM gets its name and its addresses back. */
   readonly name?: string | undefined;
   /** Added to those in the backup, or in their place. */
   readonly custom?: readonly CustomField[] | undefined;
+  readonly hardware?: HardwareChoice | undefined;
+}
+
+/** The settings that may keep a VM from running on the hosts of today. They replace those in the backup. */
+export interface HardwareChoice {
+  readonly machine?: string | undefined;
+  readonly video?: VideoModel | undefined;
+  readonly cpu_model?: string | undefined;
+  readonly firmware?: Firmware | undefined;
+  readonly secure_boot?: boolean | undefined;
+  readonly tpm?: boolean | undefined;
 }
 
 /** A VM with the disks of a backup, without what only virsh can give a VM. @throws VirtxError invalid */
 export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): RestorePlan {
   const { backup } = source;
   const { name, custom: added = [] } = choice;
-  const vmdef = choice.nets ? withNics(backup.vmdef, choice.nets) : backup.vmdef;
+  const chosen = withHardware(backup.vmdef, choice.hardware);
+  const vmdef = choice.nets ? withNics(chosen, choice.nets) : chosen;
   const { nets } = vmdef;
   const excluded = excludedPaths(backup, choice);
   const disks = disksOfThen(backup).filter(({ path }) => !excluded.includes(path)).flatMap((disk) => {
@@ -76,6 +91,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     notes: [
       ...partialNotes(source, choice),
       ...doubtNotes(source),
+      ...hardwareNotes(backup.vmdef, vmdef),
       ...judgeBackup(backup).skipped.map((path) => `${quoteIfNeeded(path)} is left out: it has skip-backup`),
       ...foreign.map((path) => `${quoteIfNeeded(path)} is left out: it is a file of another cluster`),
       ...whole.notes,
@@ -111,6 +127,35 @@ export async function fittedToHost(
     ),
     notes: [...notes, ...missing.map(({ path, why }) => `${quoteIfNeeded(path)} is left out: ${why}`)],
   };
+}
+
+function withHardware(def: Vmdef, choice: HardwareChoice | undefined): Vmdef {
+  if (choice === undefined) return def;
+  const { machine = def.machine, video = def.video, firmware = def.firmware, tpm = def.tpm } = choice;
+  const { cpu_model: model = def.cpudef.model } = choice;
+  const { secure_boot: isSecure = firmware === Firmware.uefi && def.secure_boot } = choice;
+  const { machine: _machine, video: _video, tpm: _tpm, secure_boot: _secure, ...others } = def;
+  return {
+    ...others,
+    cpudef: { ...def.cpudef, model },
+    firmware,
+    ...machine && { machine },
+    ...video !== undefined && video !== "virtio" && { video },
+    ...tpm && { tpm },
+    ...isSecure && { secure_boot: true },
+  };
+}
+
+function hardwareNotes(saved: Vmdef, def: Vmdef): readonly string[] {
+  const losesVariables = saved.firmware === Firmware.uefi && changesFirmware(def, saved);
+  return [
+    ...saved.tpm && !def.tpm
+      ? ["the TPM's state stays in the backup, so disks that the TPM unlocked need their recovery key"]
+      : [],
+    ...losesVariables
+      ? ["the UEFI variables stay in the backup, so the guest may need a new boot entry"]
+      : [],
+  ];
 }
 
 function forCopy(net: Net, originals: readonly Net[]): Net {

@@ -10,7 +10,7 @@ import { NetType } from "../../../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
 import type { OwnerPolicy } from "../../../../model/cluster/ha.ts";
 import { isKeptNet } from "../../../../model/definition/kept.ts";
-import { mayStartWithout } from "../../../../model/definition/needs.ts";
+import { mayStartWithout, parseNeed } from "../../../../model/definition/needs.ts";
 import { allDisks } from "../../../../model/vm.ts";
 import { isSharedDisk } from "../../../../vm/leases/lease_plan.ts";
 import { type HaParts, hostName, vmName } from "./parts.ts";
@@ -18,6 +18,7 @@ import { readStreams } from "../../../../domain_xml/copies/streams.ts";
 import { onStorage } from "../../../../posix/storage_error.ts";
 import { mention, type MessageLike, msg, safe } from "../../../../model/message.ts";
 import { networkName } from "../../../../placement/from_inventory.ts";
+import { hardwareNeedsInXml } from "../../../../domain_xml/checks/hardware_needs.ts";
 
 /**
  * Why no other host may restart a VM of this host, each with what to do about it. Another host could not
@@ -98,7 +99,10 @@ export async function lacking(
         async () => (await storage.streamFiles()).bases(stream),
       );
     }
-    const needs = [...needsInXml(xml), ...platformNeedsInXml(xml)].filter((need) => !mayStartWithout(need));
+    const [hardware] = await hypervisor.offers.lacks(hardwareNeedsInXml(xml));
+    if (hardware) return `it does not have ${hardware.what}`;
+    const needs = [...needsInXml(xml), ...platformNeedsInXml(xml)]
+      .filter((need) => !mayStartWithout(need) && parseNeed(need).kind !== "machine");
     return (await equipment.lacks(needs, uuid))[0]?.message ?? (await hypervisor.schema.fit(xml)).refusal;
   } catch (error) {
     if (error instanceof VirtxError) return errorMessage(error);

@@ -105,7 +105,7 @@ export async function planPromotion(
     given.latestXml ? settings.networks : networks,
     departure,
   );
-  return { ...choices, def, xml, losses, hindrances, warnings: [...warnings, ...messages] };
+  return { ...choices, def, xml, losses, hindrances, warnings: [...new Set([...warnings, ...messages])] };
 }
 
 /** The definition with this cluster's files and networks, and what an import would accept of the rest. */

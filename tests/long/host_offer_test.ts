@@ -1,0 +1,27 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** Whatever passes a dry run starts, and whatever libvirt starts passes. */
+import assert from "node:assert/strict";
+import fc from "fast-check";
+import type { Reduction } from "../../scripts/lab/reduced_qemu.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { compareWithLibvirt, definitions, reductions } from "../lab/support/reduced_hosts.ts";
+import { FAST_POLLING, TestLab } from "../lab/support/test_lab.ts";
+import { walkLength } from "../support/walk_length.ts";
+
+/** Nearly every seed has VMs that this strands, and others that it does not. */
+const FIRST: Reduction = { modules: ["hw-display-qxl"], devices: ["lsi53c895a"], firmware: "q35" };
+
+Deno.test("dry runs of starts, creates and restores agree with libvirt on reduced hosts", async (t) => {
+  const seed = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
+  await using cluster = await LabCluster.start(lab);
+  const tally = await compareWithLibvirt(
+    await CliHost.set(cluster),
+    fc.sample(definitions, { seed, numRuns: walkLength("VIRTX_TEST_VMS", 12, 8), unbiased: true }),
+    [FIRST, ...fc.sample(reductions, { seed, numRuns: walkLength("VIRTX_TEST_HOSTS", 5), unbiased: true })],
+  );
+  await t.step(`both verdicts were seen: ${JSON.stringify(tally)}`, () => {
+    assert.ok(tally.started > 0 && tally.refused > 0 && tally.substituted > 0);
+  });
+});
