@@ -17,6 +17,8 @@ export interface Form {
   readonly isCluster: boolean;
   /** Those with the clock guest. Faults aim at `web`, and `big` gets the long backups. */
   readonly vms: readonly SoakVm[];
+  /** More data on each disk. A vault rightly objects if most of a disk is overwritten during a cut link. */
+  readonly fillerMiB: number;
   /** The least time that the throttled backup takes. */
   readonly longBackupSeconds: number;
   readonly replicationSeconds: number;
@@ -42,6 +44,7 @@ export function fullForm(minutes: number, faults: RegExp): Form {
       { name: "mail", host: 3, restart: "autostart" },
       { name: "big", host: 3, restart: "ha" },
     ],
+    fillerMiB: 20,
     // In a run of full length, that is longer than a replica may stand still without being reported.
     longBackupSeconds: Math.min(360, Math.max(120, 8 * minutes)),
     replicationSeconds: 30,
@@ -58,6 +61,7 @@ export const SHORT_FORM: Form = {
   quietMinutes: 1.3,
   isCluster: false,
   vms: [{ name: "web", host: 1 }, { name: "big", host: 1 }],
+  fillerMiB: 0,
   longBackupSeconds: 60,
   replicationSeconds: 10,
   replicaAgeMaxSeconds: 50,
