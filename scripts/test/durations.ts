@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import project from "../../deno.json" with { type: "json" };
 import { replaceFile } from "../build/replace_file.ts";
 
 /** How long something takes on an idle machine, in seconds. */
@@ -68,10 +69,15 @@ export async function readDurations(file: URL = DURATIONS_FILE): Promise<Duratio
 /** Writes one line for each entry, so that a new recording is easy to review and to merge. */
 export async function writeDurations(path: string, durations: Durations): Promise<void> {
   const rounded = (seconds: number) => Math.max(0.1, Number(seconds.toFixed(seconds < 10 ? 1 : 0)));
-  const lines = [...durations].sort(([a], [b]) => a < b ? -1 : 1).map(([name, { wall, cpu, estimated }]) =>
-    `  "${name}": { "wall": ${rounded(wall)}, "cpu": ${rounded(cpu)}${
-      estimated ? ', "estimated": true' : ""
-    } }`
-  );
+  const lines = [...durations].sort(([a], [b]) => a < b ? -1 : 1).map(([name, { wall, cpu, estimated }]) => {
+    const fields = [
+      `"wall": ${rounded(wall)}`,
+      `"cpu": ${rounded(cpu)}`,
+      ...estimated ? ['"estimated": true'] : [],
+    ];
+    const line = `  "${name}": { ${fields.join(", ")} }`;
+    // As deno fmt would, since the check runs while this is recorded.
+    return line.length < project.fmt.lineWidth ? line : `  "${name}": {\n    ${fields.join(",\n    ")}\n  }`;
+  });
   await replaceFile(path, (untried) => Deno.writeTextFile(untried, `{\n${lines.join(",\n")}\n}\n`));
 }

@@ -20,6 +20,7 @@ const PLAIN_SETTING = new RegExp(
 /** All other text fields that need no check of their own, by the reason. */
 const UNCHECKED: Readonly<Record<string, RegExp>> = {
   "a host": /^(VmCreate|VmLaunch|VmImportOva|VmMigrate|BackupTest|BackupRestore|TrashRestore) host$/,
+  "plain settings of the restored definition": /^BackupRestore hardware\.(machine|cpu_model)$/,
   "a name, which must be in the scope; its paths must be free": /^TrashRestore name$/,
   "NICs of the deleted VM; those that remain are checked": /^TrashRestore remove_nets$/,
   "ignored in requests, see the step on origins below": /^Vm\w+ vmdef\.(osdisk|disks)\.origin$/,

@@ -33,7 +33,8 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
   ) {
     const { code, stderr } = await virtx(`backup job set night ${flags}`);
     assert.equal(code, 0);
-    assert.match(stderr, /^(effect: .*\n)+$/);
+    const warning = flags.startsWith("--all") ? "Warning: its backups go to /vms, .*\n" : "";
+    assert.match(stderr, new RegExp(`^${warning}(effect: .*\n)+$`));
     assert.match(stderr, isListed ? /web.* loses? backup job "night"/ : /web.* gains? backup job "night"/);
     assert.equal(/^web$/m.test((await virtx("backup job uncovered -o name")).stdout), isListed, flags);
   }
