@@ -30,6 +30,8 @@ export class Lane {
   /** In the order in which they began. */
   readonly running: Set<Entry> = new Set();
   readonly waiting: Set<Entry> = new Set();
+  /** The forced power-off of the guest that is under way. */
+  powerOff: Promise<void> | undefined;
   readonly #o: LaneOptions;
   #timer: Disposable | undefined;
   #lastRequest: LaneState["lastRequest"];

@@ -53,6 +53,7 @@ export class VmQueue {
     try {
       try {
         await this.#admit(vm, entry);
+        if (yieldsToPowerOff(entry)) entry.powerOff ??= this.#lanes.get(vm)?.powerOff;
         return await task(this.#handleOf(vm, entry));
       } finally {
         this.#lanes.get(vm)?.remove(entry);
@@ -175,14 +176,17 @@ export class VmQueue {
 
   /**
    * Makes the work on a VM's guest fail if its power-off succeeds: that which waits, and that which runs
-   * unless it succeeds itself. A copy that fails then counts as interrupted.
+   * unless it succeeds itself. A copy or scheduled work that fails then counts as interrupted, also if it
+   * begins during the power-off.
    */
   cutOff(vm: string, powerOff: Promise<void>): void {
     const lane = this.#lanes.get(vm);
     if (lane === undefined) return;
+    lane.powerOff = powerOff;
+    const forget = (): void => void (lane.powerOff === powerOff && (lane.powerOff = undefined));
+    powerOff.then(forget, forget);
     for (const entry of [...lane.running, ...lane.waiting]) {
-      const isCopying = lane.running.has(entry) && COPIES.includes(entry.kind);
-      if (!entry.request.onGuest && !isCopying) continue;
+      if (!entry.request.onGuest && !(lane.running.has(entry) && yieldsToPowerOff(entry))) continue;
       entry.powerOff = powerOff;
       powerOff.then(() => lane.reject(entry, new VirtxError("conflict", msg`it was powered off`)), () => {});
     }
@@ -271,6 +275,10 @@ export class VmQueue {
     }
     return found;
   }
+}
+
+function yieldsToPowerOff({ kind, origin }: Entry): boolean {
+  return COPIES.includes(kind) || origin === "schedule";
 }
 
 /** Adds to the error of some work whether other work has caused it. */

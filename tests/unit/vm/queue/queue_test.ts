@@ -318,6 +318,25 @@ Deno.test("a forced power-off fails the work on the guest, marks a backup's erro
   assert.equal(deletion.state, "running");
 });
 
+Deno.test("a forced power-off interrupts scheduled work that runs or begins during it, but no later work", async () => {
+  const scene = new Scene();
+  const gone = new VirtxError("refused", "domain is not running");
+  const powerOff = Promise.withResolvers<void>();
+  using _kill = scene.queue.hold(VM, { kind: "kill", origin: "user" });
+  const cycle = await scene.send("replication", "schedule");
+  scene.queue.cutOff(VM, powerOff.promise);
+  const capture = await scene.send("capture", "schedule");
+  powerOff.resolve();
+  await capture.end(gone);
+  await cycle.end(gone);
+  const later = await scene.send("snapshot", "schedule");
+  await later.end(gone);
+  const isInterrupted = [cycle, capture, later].map(({ error }) =>
+    busyCause(error) instanceof WorkInterrupted
+  );
+  assert.deepEqual(isInterrupted, [true, true, false]);
+});
+
 Deno.test("a power-off that fails has no part in how other work ends", async () => {
   const scene = new Scene();
   const unreachable = new VirtxError("unavailable", "libvirt is unreachable");
