@@ -9,6 +9,7 @@ import type { HostMonitor } from "../host/monitor.ts";
 import { errorDetail, VirtxError } from "../model/error.ts";
 import { inBackground } from "../std/background.ts";
 import type { VmWork } from "./changes/work.ts";
+import type { DesiredStates } from "./guest/desired_states.ts";
 import type { Thaws } from "./guest/thaws.ts";
 import type { VmHooks } from "./interfaces/hooks.ts";
 import type { LocalVms } from "./local/local_vms.ts";
@@ -30,6 +31,7 @@ interface DiskRecoveryOptions {
   readonly streams: Pick<Streams, "resume" | "review">;
   readonly thaws: Pick<Thaws, "follow">;
   readonly owed: Pick<OwedGuests, "attempted">;
+  readonly desired: Pick<DesiredStates, "isLeftOver">;
   readonly log: Logger;
   readonly health?: Health | undefined;
 }
@@ -104,9 +106,11 @@ export class DiskRecovery {
 
   /** The work needs a guest that a crash has left paused to run again. `thawing` sees to that for 0.6.0. */
   async #finish(uuid: string, thawing: Promise<void> | undefined): Promise<void> {
-    const { monitor, vms, hooks, owed } = this.#o;
+    const { monitor, vms, hooks, owed, desired } = this.#o;
     await owed.attempted(uuid, "resume");
     await thawing;
+    // After a failover, the work is the new host's. If the storage cannot tell, the steps will report that.
+    if (await desired.isLeftOver(uuid).catch((error) => isDefect(error) && Promise.reject(error))) return;
     // The work for which it has waited has usually left nothing.
     const xml = monitor.domain(uuid)?.xml;
     for (const cleanup of hooks.diskCleanups) {

@@ -116,6 +116,7 @@ export function createJournalingParts(
     log,
     thaws,
     owed,
+    desired,
     snapshots: disks.snapshots,
     streams,
   });

@@ -8,7 +8,7 @@ import { delay } from "../../../lib/std/delay.ts";
 import { DiskRecovery } from "../../../lib/vm/disk_recovery.ts";
 
 /** A host with one VM that always has a backup's mark, and whose first cleanup fails with an error. */
-function hostWhoseCleanupFails(error: VirtxError) {
+function hostWhoseCleanupFails(error: VirtxError, isLeftOver = false) {
   const domain = { uuid: crypto.randomUUID(), xml: "<domain/>", summary: {} };
   const health = new Health();
   let attempts = 0;
@@ -22,6 +22,7 @@ function hostWhoseCleanupFails(error: VirtxError) {
       hooks: { diskCleanups: [cleanup] },
       streams: { review() {} },
       owed: { attempted() {} },
+      desired: { isLeftOver: () => Promise.resolve(isLeftOver) },
       log: silentLogger,
       health,
     } as unknown as ConstructorParameters<typeof DiskRecovery>[0],
@@ -52,4 +53,9 @@ Deno.test("DiskRecovery adds no problem to that of a libvirt that is away", asyn
   const pass = hostWhoseCleanupFails(new VirtxError("libvirt_unavailable", "libvirt is unreachable"));
   assert.deepEqual(await pass(), { attempts: 1, problems: 0 });
   assert.deepEqual(await pass(), { attempts: 2, problems: 0 });
+});
+
+Deno.test("DiskRecovery leaves a VM alone that another host has restarted", async () => {
+  const pass = hostWhoseCleanupFails(new VirtxError("conflict", "another host has restarted it"), true);
+  assert.deepEqual(await pass(), { attempts: 0, problems: 0 });
 });
