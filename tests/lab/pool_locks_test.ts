@@ -63,7 +63,7 @@ Deno.test("a pool whose locks stay on one host takes no new disks until a check 
         "virtx vm clone old copy",
         "virtx vm move-disk good disk0.qcow2 enc",
         "virtx backup restore good --name again --pool enc",
-        "virtx vm import-ova /vms/ds/good.ova --name enc", // the directory of this VM is the pool
+        "virtx vm import-ova /vms/ds/good.ova --name imported --disk size=4MiB,pool=enc",
       ]
     ) {
       await refuses(two, `${line} --dry-run`);
