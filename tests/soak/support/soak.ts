@@ -166,7 +166,8 @@ class Soak {
       running = await this.#scene.list<TrackedOperation>("a", "/operations?state=running");
       return running.length === 0;
     };
-    if (await comesTrue(isIdle, IDLE_MS)) return;
+    // A backup that reads from a snapshot goes on when its guest has stopped.
+    if (await comesTrue(isIdle, IDLE_MS + 1_000 * this.#scene.form.longBackupSeconds)) return;
     for (const { op, vm } of running) {
       this.#journal.violation(`${op} of ${this.#scene.nameOf(vm)} does not end`);
     }
