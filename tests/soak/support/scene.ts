@@ -158,7 +158,8 @@ export class Scene implements AsyncDisposable {
     for (const { name, host, restart } of this.form.vms) {
       const disk = `/vms/ds/${name}/disk.qcow2`;
       // The long job copies 1 MiB/s.
-      const sizeMiB = SMALLEST_DISK_MIB + (name === "big" ? this.form.longBackupSeconds : this.form.fillerMiB);
+      const sizeMiB = SMALLEST_DISK_MIB +
+        (name === "big" ? this.form.longBackupSeconds : this.form.fillerMiB);
       await createClockDisk(this.host(host), disk, sizeMiB);
       const autostart = restart === "autostart" ? "--autostart yes" : "";
       await create(name, disk, `--host virt${host} --memory 64MiB --start ${autostart}`);
