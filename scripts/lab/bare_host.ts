@@ -1,24 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Progress } from "../progress.ts";
-import { EXECUTABLE } from "../executable.ts";
-import { ROOT } from "../paths.ts";
+import { SYSTEMCTL } from "./bare_install.ts";
 import type { LabHost } from "./host.ts";
 import { until } from "./until.ts";
 
-/** systemctl.sh, where programs find it before the machine's own. */
-export const SYSTEMCTL = "/usr/local/bin/systemctl";
-const VIRTXD = "/usr/local/bin/virtxd";
-
-/** Brings a host to where an administrator has copied virtxd to a new Debian. Existing files stay. */
-export async function installBare(host: LabHost): Promise<void> {
-  await host.install(`${ROOT}/scripts/lab/systemctl.sh`, SYSTEMCTL);
-  await host.exec(["chmod", "755", SYSTEMCTL]);
-  await host.exec(["ln", "-sf", "systemctl", "/usr/local/bin/systemd-run"]);
-  if (!await installVirtxd(host)) return;
-  // The processor is an emulated one, whatever /dev/kvm says.
-  await host.exec(["mkdir", "-p", "/etc/virtxd"]);
-  await host.exec(["tee", "/etc/virtxd/virtxd.toml"], { stdin: 'domain-type = "qemu"\n' });
-}
+export { installVirtxd } from "./bare_install.ts";
 
 /** Lets virtxd start the network agent outside its own sandbox, as systemd would, until the host reboots. */
 export async function allowNetworkAgent(host: LabHost): Promise<void> {
@@ -30,13 +16,6 @@ export async function allowNetworkAgent(host: LabHost): Promise<void> {
     mount --bind /var/tmp/systemctl /usr/bin/systemctl
     setsid sh -c 'while read -r _; do ${SYSTEMCTL} ${words}; done <>/run/manager' >/var/log/manager.log 2>&1 &`;
   await host.exec(["sh", "-ec", script]);
-}
-
-/** Copies virtxd to a host. Returns false if it was there, whatever version it is. */
-export async function installVirtxd(host: LabHost): Promise<boolean> {
-  if ((await host.run(["test", "-e", VIRTXD])).code === 0) return false;
-  await host.install(EXECUTABLE, VIRTXD);
-  return true;
 }
 
 /**

@@ -15,7 +15,7 @@ import {
   startSerf,
   stopDaemon,
 } from "./services.ts";
-import { installBare, SYSTEMCTL } from "./bare_host.ts";
+import { installBare, SYSTEMCTL } from "./bare_install.ts";
 import { type HostRecord, labDirectory, type LabRecord, storageOf } from "./state.ts";
 import { plugInWatchdog } from "./watchdog.ts";
 

@@ -53,9 +53,13 @@ interface Import {
 }
 
 /** All imports between the project's files below lib/. Paths are relative to the project. */
-async function importsOfLib({ withTypes = true } = {}): Promise<readonly Import[]> {
+function importsOfLib({ withTypes = true } = {}): Promise<readonly Import[]> {
+  return importsBelow("lib/", withTypes);
+}
+
+async function importsBelow(directory: string, withTypes: boolean): Promise<readonly Import[]> {
   const imports: Import[] = [];
-  for await (const url of sources(new URL("lib/", ROOT))) {
+  for await (const url of sources(new URL(directory, ROOT))) {
     const source = await Deno.readTextFile(url);
     const text = withTypes ? source : source.replaceAll(/^(import|export) type [^;]+;/gm, "");
     for (const [, specifier = ""] of text.matchAll(IMPORT)) {
@@ -165,7 +169,7 @@ Deno.test("the CLI and the web UI load no server code", async () => {
 });
 
 Deno.test("no files import each other in a circle", async () => {
-  const imports = await importsOfLib();
+  const imports = [...await importsOfLib(), ...await importsBelow("scripts/", true)];
   const found = nodesInCircles(imports.map(({ file, target }) => [file, target]));
   assert.deepEqual(found, []);
 });

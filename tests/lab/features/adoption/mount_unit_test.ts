@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { SYSTEMCTL } from "../../../../scripts/lab/bare_host.ts";
+import { SYSTEMCTL } from "../../../../scripts/lab/bare_install.ts";
 import { IMAGES, OldHost } from "../../support/old_host.ts";
 import { TestLab } from "../../support/test_lab.ts";
 
