@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Terminal } from "./cli/output/terminal.ts";
 import { whenOrphaned } from "./posix/orphan.ts";
-import { starterNode } from "./posix/platform.ts";
+import { invocationName, starterNode } from "./posix/platform.ts";
 import { hideProxyVariables } from "./posix/proxy_variables.ts";
 
 /** The name under which the executable is the client alone. */
@@ -85,7 +85,6 @@ async function secureCluster(out: Terminal, signal: AbortSignal): Promise<void> 
 
 /** The last part of the name that the executable was called by, which may be a link. */
 async function calledAs(): Promise<string> {
-  // The launcher of the self-extracting form passes the name on. For the compiled form, the process has it.
-  const name = Deno.env.get("VIRTX_ARGV0") ?? (await import("node:process")).default.argv0;
+  const name = await invocationName();
   return name.slice(name.lastIndexOf("/") + 1);
 }

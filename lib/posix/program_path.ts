@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import process from "node:process";
 import { isAbsolute } from "./local_path.ts";
+import { invocationName } from "./platform.ts";
 
 /**
  * The full path of this executable as the daemon. A link stays one, because an upgrade may change where it
@@ -12,8 +12,7 @@ export async function programPath(): Promise<string> {
 
 /** The full path of this executable, by the name that it was called by. */
 export async function calledAs(): Promise<string> {
-  // The launcher of the self-extracting form passes the name on. For the compiled form, the process has it.
-  const name = Deno.env.get("VIRTX_ARGV0") ?? process.argv0;
+  const name = await invocationName();
   if (isAbsolute(name)) return name;
   if (name.includes("/")) return `${Deno.cwd()}/${name}`.replaceAll("/./", "/");
   for (const directory of (Deno.env.get("PATH") ?? "").split(":")) {

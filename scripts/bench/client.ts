@@ -3,6 +3,7 @@ import { RUNTIME_FLAGS } from "../build/runtime_flags.ts";
 import type { Bench, BenchRow } from "./row.ts";
 import { EXECUTABLE } from "../executable.ts";
 import { isBuilt } from "./support/executable.ts";
+import { serveOneVm } from "./support/one_vm_server.ts";
 import { percentile } from "./support/stall.ts";
 
 const RUNS = 20;
@@ -14,27 +15,6 @@ const server = Deno.env.get("VIRTX_API_SERVER");
 await Promise.all(["/vms", "/hosts"].map(async (path) => (await fetch(server + path)).json()));
 Deno.exit(0);`;
 
-const UUID = "0b8b3f3a-5b0e-4c43-9b4e-0a4f6f3c2d11";
-const VM = {
-  uuid: UUID,
-  fields: { name: "web1", host: UUID, runstate: 4, vlanid: 0, custom: { name: "", value: "" }, ts: 1 },
-};
-
-const HOST = {
-  uuid: UUID,
-  fields: {
-    name: "virt1",
-    cpuarch: { arch: "x86_64", vendor: "AMD" },
-    cpudef: { model: "EPYC", nodes: 1, sockets: 1, cores: 8, threads: 1 },
-    cstate: 1,
-    memoryavailable: 1024,
-    hpavailable: 0,
-    osid: "debian",
-    osv: "12",
-    ts: 1,
-  },
-};
-
 /** How long the client takes from its start to its end, compared to the bare runtime. */
 const bench: Bench = async ({ skip }) => {
   if (!await isBuilt()) {
@@ -42,9 +22,7 @@ const bench: Bench = async ({ skip }) => {
     return [];
   }
   const directory = await Deno.makeTempDir({ prefix: "virtxd-bench-" });
-  await using server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
-    return Response.json({ items: [request.url.endsWith("/vms") ? VM : HOST] });
-  });
+  await using server = serveOneVm();
   try {
     await Deno.writeTextFile(`${directory}/empty.js`, EMPTY);
     await Deno.writeTextFile(`${directory}/asking.js`, ASKING);
