@@ -7,9 +7,10 @@
  */
 import { createHash } from "node:crypto";
 import { bundle } from "./build/bundle.ts";
-import { billOfMaterials } from "./build/components.ts";
+import { billOfMaterials, type Component } from "./build/components.ts";
 import { chooseForm } from "./build/form.ts";
 import { BUNDLE, pack } from "./build/pack.ts";
+import { withProvenance } from "./build/provenance.ts";
 import { ROOT } from "./paths.ts";
 import { printedProgress as progress } from "./progress.ts";
 import { handingBack } from "./root.ts";
@@ -27,12 +28,14 @@ await Deno.mkdir(dist, { recursive: true });
 using directory = await Deno.open(dist);
 await directory.lock(true); // concurrent builds would disturb each other
 
-const components = await progress.step("bundle the program", async () => {
-  await Deno.remove(BUNDLE, { recursive: true }).catch(() => {});
-  return await bundle(ROOT, BUNDLE);
+let components: readonly Component[] = [];
+const form = await withProvenance(ROOT, async () => {
+  components = await progress.step("bundle the program", async () => {
+    await Deno.remove(BUNDLE, { recursive: true }).catch(() => {});
+    return await bundle(ROOT, BUNDLE);
+  });
+  return await pack(choice, output, progress);
 });
-
-const form = await pack(choice, output, progress);
 const sha256 = await sha256Of(output);
 const bill = billOfMaterials(components, sha256);
 await Deno.writeTextFile(`${output}.cdx.json`, bill);

@@ -2,43 +2,46 @@
 /**
  * `deno task test [PATH…]`: installs what the tests need, checks the source, builds the executable, and runs
  * the tests: each as root, all else as the user who calls. The last line is always `N passed, N failed`;
- * exits 1 unless all passed. See lib/docs/internals/testing.md.
- *
- *     PATH          a file or directory below tests/. By default the quick unit tests and the main labs
- *     rest          the other unit and lab tests, and fresh if CI is set
- *     stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on three other Debians
- *     --stack NAME  only on this one: backports, trixie or sid
- *     --release C   the labs run the executable of the commit C, to show that a test finds an old defect
- *     --quick       shortens the heavy long tests. The seed decides which of their cases run
- *     --no-build    uses the executable that the previous run has built
- *     --changed     only the tests that depend on what differs from the branch main
- *     --resume      only the tests that have not passed since what they depend on last changed
- *     --shard i/n   only the i-th of n shards of about equal length
- *     --seed N      makes other random choices than with the default seed, 1
- *     --record      writes the measured durations to scripts/test/durations.json
- *     --list        shows what would run, and how long it would take
+ * exits 1 unless all passed. See test/options.ts, and lib/docs/internals/testing.md.
  */
+import { resolve } from "node:path";
+import { fileURLToPath } from "node:url";
 import { versionBefore } from "../tests/long/support/version_before.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress } from "./progress.ts";
 import { handBack } from "./root.ts";
 import { currentRootName } from "./stack/root.ts";
 import { Dependencies } from "./test/dependencies.ts";
-import { readDurations } from "./test/durations.ts";
+import { DURATIONS_FILE, readDurations, updateDurations } from "./test/durations.ts";
 import { Interruption } from "./test/interruption.ts";
-import { parseOptions } from "./test/options.ts";
+import { describeTimes } from "./test/measured_times.ts";
+import { parseOptions, USAGE } from "./test/options.ts";
 import { closingLines } from "./test/outcome.ts";
+import { PassRecorder } from "./test/pass_recorder.ts";
 import { inputDigests, Passes } from "./test/passes.ts";
 import { planRun } from "./test/plan.ts";
 import { installFor } from "./test/prerequisites.ts";
 import { Recorder } from "./test/recorder.ts";
-import { denoCommand, settingsIn } from "./test/repeat.ts";
+import { denoCommand, narrowingVariable, settingsIn } from "./test/repeat.ts";
 import { runPlan } from "./test/run_plan.ts";
 import { inStartOrder } from "./test/schedule.ts";
 import { changedFiles, readSourceTree, testFiles } from "./test/source_tree.ts";
 
+/** Gets the measurements of a run without `--record`. */
+const MEASURED_DURATIONS = ".lab/durations.json";
+
 async function main(): Promise<number> {
+  if (Deno.args.includes("--help") || Deno.args.includes("-h")) {
+    print(USAGE);
+    return 0;
+  }
   const options = parseOptions(Deno.args, { isCi: Boolean(Deno.env.get("CI")) });
+  if (options.adopt !== undefined) {
+    const measured = await readDurations(resolve(Deno.env.get("INIT_CWD") ?? ".", options.adopt));
+    await updateDurations(fileURLToPath(DURATIONS_FILE), measured, readSourceTree(ROOT));
+    print(`Recorded ${measured.size} durations.\n`);
+    return 0;
+  }
   if (options.seed !== undefined) Deno.env.set("VIRTX_TEST_SEED", options.seed);
   // Has some tests try all their cases.
   const isLong = options.stacks.length === 0 && options.paths.some((path) => /^tests\/long\b/.test(path));
@@ -78,6 +81,10 @@ async function main(): Promise<number> {
   await installFor(onThisSystem.flatMap(({ files }) => files), dependencies, printedProgress);
   const invocation = { execPath: Deno.execPath(), version: Deno.version.deno, env };
   const surveys: string[] = [];
+  const isComparable = options.record || options.stacks.length === 0 && narrowingVariable(env) === undefined;
+  const durationsPath = options.record ? fileURLToPath(DURATIONS_FILE) : `${ROOT}/${MEASURED_DURATIONS}`;
+  const recorder = isComparable ? new Recorder(durationsPath, durations, tree) : undefined;
+  const passRecorder = await PassRecorder.start(ROOT, env);
   using interruption = new Interruption();
   const outcome = await runPlan(parts, {
     signal: interruption.signal,
@@ -85,10 +92,13 @@ async function main(): Promise<number> {
     passes,
     roots,
     onNote: (note, { stack }) => stack !== undefined && surveys.push(note),
-    recorder: options.record ? new Recorder(durations, tree) : undefined,
+    recorder,
+    passRecorder,
   });
   const rest = `To run the rest of the suite: ${denoCommand(["task", "test", "rest"], invocation)}`;
   const advice = [
+    ...recorder?.measured.size ? [describeTimes(recorder.measured, durations)] : [],
+    ...passRecorder.notes,
     ...surveys.length > 0 ? [surveys.join("\n")] : [],
     ...options.tier === "default" ? [rest] : [],
   ];

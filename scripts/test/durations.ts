@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname } from "node:path";
 import project from "../../deno.json" with { type: "json" };
+import { unlessMissing } from "../../lib/posix/unless_missing.ts";
 import { replaceFile } from "../build/replace_file.ts";
+import type { SourceTree } from "./source_tree.ts";
 
 /** How long something takes on an idle machine, in seconds. */
 export interface Duration {
@@ -62,8 +65,16 @@ export function withUsage(
   return updated;
 }
 
-export async function readDurations(file: URL = DURATIONS_FILE): Promise<Durations> {
+export async function readDurations(file: string | URL = DURATIONS_FILE): Promise<Durations> {
   return new Map(Object.entries(JSON.parse(await Deno.readTextFile(file))));
+}
+
+/** Writes new durations to a file. It keeps its others, except for those of tests that no longer exist. */
+export async function updateDurations(path: string, changed: Durations, tree: SourceTree): Promise<void> {
+  using directory = await Deno.open(dirname(path));
+  await directory.lock(true); // shards may run side by side
+  const all = [...await unlessMissing(readDurations(path)) ?? [], ...changed];
+  await writeDurations(path, new Map(all.filter(([name]) => !name.startsWith("tests/") || tree.has(name))));
 }
 
 /** Writes one line for each entry, so that a new recording is easy to review and to merge. */

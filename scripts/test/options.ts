@@ -4,6 +4,24 @@ import { type Stack, stackNamed, STACKS } from "../stack/stacks.ts";
 import { STACK_TESTS } from "./stack_tests.ts";
 import type { Tier } from "./tiers.ts";
 
+export const USAGE = `Usage: deno task test [PATH…] [OPTION…]
+
+  PATH          a file or directory below tests/. By default the quick unit tests and the main labs
+  rest          the other unit and lab tests, and fresh if CI is set
+  stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on three other Debians
+  --stack NAME  only on this one: backports, trixie or sid
+  --release C   the labs run the executable of the commit C, to show that a test finds an old defect
+  --quick       shortens the heavy long tests. The seed decides which of their cases run
+  --no-build    uses the executable that the previous run has built
+  --changed     only the tests that depend on what differs from the branch main
+  --resume      only the tests that have not passed since what they depend on last changed
+  --shard i/n   only the i-th of n shards of about equal length
+  --seed N      makes other random choices than with the default seed, 1
+  --record      writes the measured durations to scripts/test/durations.json
+  --adopt FILE  runs nothing, and records the durations in FILE, such as .lab/durations.json
+  --list        shows what would run, and how long it would take
+`;
+
 /** The command line of `deno task test`. */
 export interface Options {
   /** Files and directories, relative to the project. */
@@ -23,6 +41,8 @@ export interface Options {
   readonly changed: boolean;
   readonly resume: boolean;
   readonly record: boolean;
+  /** A file of measured durations that are to be recorded. */
+  readonly adopt: string | undefined;
   readonly list: boolean;
 }
 
@@ -38,6 +58,7 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
       shard: { type: "string" },
       stack: { type: "string", multiple: true },
       release: { type: "string" },
+      adopt: { type: "string" },
       quick: flag,
       build: { type: "boolean", default: true },
       changed: flag,
@@ -76,6 +97,7 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
     tier: isRest ? "rest" : isDefault ? "default" : undefined,
     stacks: isOnStacks ? stacks : [],
     release: values.release,
+    adopt: values.adopt,
     seed: values.seed,
     shard: values.shard === undefined ? undefined : parseShard(values.shard),
   };

@@ -2,11 +2,9 @@
 import { createHash } from "node:crypto";
 import { dirname } from "node:path";
 import { unlessMissing } from "../../lib/posix/unless_missing.ts";
+import { TEST_RECORDS } from "../git.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { SourceTree } from "./source_tree.ts";
-
-/** Recording changes it, and it decides only the order of the tests. */
-const DURATIONS = "scripts/test/durations.json";
 
 /** Returns a function that digests all that a test depends on, and the settings of the run. */
 export function inputDigests(
@@ -17,7 +15,8 @@ export function inputDigests(
   const digests = new Map<string, string>();
   const digestOf = (path: string) => digests.getOrInsertComputed(path, () => digest(tree.get(path) ?? ""));
   return (test) => {
-    const inputs = [...dependencies.of(test)].filter((path) => tree.has(path) && path !== DURATIONS).sort();
+    const inputs = [...dependencies.of(test)].filter((path) => tree.has(path) && !TEST_RECORDS.includes(path))
+      .sort();
     return digest([...settings, ...inputs.map((path) => `${path} ${digestOf(path)}`)].join("\n"));
   };
 }

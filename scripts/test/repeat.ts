@@ -17,6 +17,16 @@ export function settingsIn(env: Invocation["env"]): readonly string[] {
     .map(([name, value]) => `${name}=${quoted(value)}`).sort();
 }
 
+/** With these, a file still runs all of its cases on the built executable. */
+const NEUTRAL_SETTING = /^(VIRTX_TEST_(LONG|TOFU)|VIRTX_BUILD_FORM|VIRTX_PROTOTYPE|DENORT_BIN)$/;
+
+/** A variable that makes a run differ from the usual one, so that its passes and times do not count. */
+export function narrowingVariable(env: Invocation["env"], { allowQuick = false } = {}): string | undefined {
+  return Object.keys(env).find((name) =>
+    SETTING.test(name) && !NEUTRAL_SETTING.test(name) && !(allowQuick && name === "VIRTX_TEST_QUICK")
+  );
+}
+
 /** The command that runs Deno with these arguments and the same settings, ready to paste into a shell. */
 export function denoCommand(args: readonly string[], { execPath, version, env }: Invocation): string {
   // npx puts its Deno on our PATH, but not on the user's.

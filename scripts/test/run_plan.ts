@@ -4,6 +4,7 @@ import { LoadMeter } from "./load.ts";
 import { afterRetry, NOTHING_RUN, type Outcome, sum } from "./outcome.ts";
 import { Pace } from "./pace.ts";
 import type { Part } from "./parts.ts";
+import type { PassRecorder } from "./pass_recorder.ts";
 import type { Passes } from "./passes.ts";
 import { minutes } from "./plan.ts";
 import { runPool } from "./pool.ts";
@@ -21,6 +22,7 @@ export interface RunContext {
   /** The name of each stack's root. A pass counts only for the root in which it happened. */
   readonly roots?: ReadonlyMap<string | undefined, string>;
   readonly recorder: Recorder | undefined;
+  readonly passRecorder?: PassRecorder;
   /** Gets each note that a step has printed. */
   readonly onNote?: (note: string, part: Part) => void;
   /** Ends the parts that run, and starts no others. */
@@ -49,7 +51,8 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
     outcomes.set(part, outcome);
     const now = performance.now();
     const position = `${clock(now - began)} ${`${outcomes.size}/${parts.length}`.padStart(7)}`;
-    print(`${position}  ${part.name.padEnd(44)} ${result(part, outcome)}, ${seconds(now - started)}\n`);
+    const cpu = run.usage.cpu === undefined ? "" : `, CPU ${seconds(run.usage.cpu * 1000)}`;
+    print(`${position}  ${part.name.padEnd(44)} ${result(part, outcome)}, ${seconds(now - started)}${cpu}\n`);
     if (outcome.failed === 0) {
       // The build says which form it made, and why.
       for (const note of part.command && run.output.match(/^ *(NOTE|WARNING): .*/gm) || []) {
@@ -68,8 +71,10 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const meter = new LoadMeter();
   const pace = new Pace(parts, navigator.hardwareConcurrency);
   const blocked = await runPool(parts, () => meter.sample(), async (part) => {
-    const hasPassed = !signal?.aborted && (await attempt(part)).failed === 0;
+    const outcome = signal?.aborted ? NOTHING_RUN : await attempt(part);
     if (signal?.aborted) return false;
+    const hasPassed = outcome.failed === 0;
+    await context.passRecorder?.add(part, outcome);
     await context.passes.note(part.files, { hasPassed, root: context.roots?.get(part.stack) });
     const revised = pace.revise([...outcomes.keys()], (performance.now() - began) / 1000);
     if (revised !== undefined) print(`At this pace, the run takes ${minutes(revised)} in all.\n`);
