@@ -13,6 +13,8 @@ export async function compile(
   variables: Readonly<Record<string, string>> = Deno.env.toObject(),
 ): Promise<void> {
   const env = Object.fromEntries(Object.entries(variables).filter(([name]) => !BAKED_VARIABLES.test(name)));
+  // The executable has the time of each file, and the same sources are to give the same bytes.
+  await must(["find", bundleDirectory, "-exec", "touch", "--date=@0", "{}", "+"]);
   await must([
     Deno.execPath(),
     "compile",

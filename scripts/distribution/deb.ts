@@ -3,6 +3,7 @@ import project from "../../deno.json" with { type: "json" };
 import { type Architecture, DEBIAN_NAMES } from "../../lib/model/architecture.ts";
 import { must } from "../command.ts";
 import { AFTER_INSTALLATION, BEFORE_REMOVAL, DESCRIPTION, SUMMARY } from "./contents.ts";
+import { stampFiles } from "./source_date.ts";
 
 /** The name of the package's file for this machine. */
 export const DEB_NAME: string = debName(Deno.build.arch);
@@ -14,22 +15,23 @@ function debName(arch: Architecture): string {
 /**
  * Makes the package for Debian, and returns its path.
  * @param root has the files, and gets the directory DEBIAN
+ * @param maintainer a name and a mail address, as `Name <address>`
  */
 export async function buildDeb(
   root: string,
   directory: string,
   arch: Architecture = Deno.build.arch,
+  maintainer: string = "The authors of virtxd",
 ): Promise<string> {
   const qemu = arch === "x86_64" ? "qemu-system-x86" : "qemu-system-arm, qemu-efi-aarch64";
-  const kiB = parseInt(await must(["du", "--summarize", "--apparent-size", "-k", root]));
   // A host needs what is recommended. A machine that only has the command line does not.
   const control = `Package: virtxd
 Version: ${project.version}
 Architecture: ${DEBIAN_NAMES[arch]}
-Maintainer: The authors of virtxd
+Maintainer: ${maintainer}
 Section: admin
 Priority: optional
-Installed-Size: ${kiB}
+Installed-Size: ${await installedKiB(root)}
 Depends: libc6, libgcc-s1
 Recommends: libvirt-daemon-system (>= 9), ${qemu}, qemu-utils, serf,
  ca-certificates, dnsmasq-base, iproute2, nftables, openssh-client, pci.ids, procps, python3-virt-firmware
@@ -41,7 +43,7 @@ Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
   const sums = await must(["find", "usr", "-type", "f", "-exec", "md5sum", "{}", "+"], { cwd: root });
   const files = {
     control,
-    md5sums: sums,
+    md5sums: `${sums.trimEnd().split("\n").sort().join("\n")}\n`,
     postinst: script("configure", AFTER_INSTALLATION),
     prerm: script("remove", BEFORE_REMOVAL),
   };
@@ -51,6 +53,15 @@ Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
     await Deno.chmod(`${root}/DEBIAN/${name}`, text.startsWith("#!") ? 0o755 : 0o644);
   }
   const path = `${directory}/${debName(arch)}`;
-  await must(["dpkg-deb", "--build", "--root-owner-group", "-Zgzip", root, path], { timeoutMs: 600_000 });
+  await must(["dpkg-deb", "--build", "--root-owner-group", "-Zgzip", root, path], {
+    env: await stampFiles(root),
+    timeoutMs: 600_000,
+  });
   return path;
+}
+
+/** Counts as dpkg-gencontrol does. The result of du would depend on the file system. */
+async function installedKiB(root: string): Promise<number> {
+  const sizes = await must(["find", root, "-type", "d", "-printf", "1\\n", "-o", "-printf", "%s\\n"]);
+  return sizes.trim().split("\n").reduce((sum, bytes) => sum + Math.ceil(Number(bytes) / 1024), 0);
 }

@@ -32,9 +32,10 @@ const PERMISSIONS = [
 /**
  * Packs the bundle of the last build. The same bundle gives the same bytes.
  * @param work a scratch directory
+ * @param registryName its name in the npm registry. Without one, npm refuses to publish it
  * @returns the path of the tarball in `destination`
  */
-export async function buildNpm(work: string, destination: string): Promise<string> {
+export async function buildNpm(work: string, destination: string, registryName?: string): Promise<string> {
   const root = `${work}/package`;
   await Deno.mkdir(`${root}/bin`, { recursive: true });
   await must(["cp", "--recursive", BUNDLE, `${root}/lib`]);
@@ -48,11 +49,11 @@ export async function buildNpm(work: string, destination: string): Promise<strin
     ignoredVariables: await ignoredVariables(),
   });
   await writeJson(`${root}/package.json`, {
-    name: "virtx",
+    name: registryName ?? "virtx",
     version: project.version,
     description: "Command line and OpenTofu provider for virtxd, a manager of KVM clusters",
     license: project.license,
-    private: true,
+    ...registryName === undefined && { private: true },
     type: "module",
     bin: { virtx: "bin/virtx.cjs" },
     engines: { node: ">=18" },

@@ -25,7 +25,7 @@ const GUESTS = "guests";
 export const CHECK = "check";
 
 /** Files that install a new Debian. Only one at a time can use their cache of packages. */
-const INSTALLING = /^tests\/(fresh\/.*|long\/(demo|distribution|host|packages|sudo)_test\.ts)$/;
+const INSTALLING = /^tests\/(fresh\/.*|long\/(demo|distribution|host|packages|repositories|sudo)_test\.ts)$/;
 
 /** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =

@@ -3,6 +3,7 @@ import { installerIso } from "../../tests/long/support/installer_iso.ts";
 import { seaweedProgram } from "../../tests/long/support/s3_server.ts";
 import { versionBefore } from "../../tests/long/support/version_before.ts";
 import { buildVcsim, hasGo } from "../../tests/support/imports/vcsim.ts";
+import { debianPackagesOf, RELEASE_TOOLS } from "../distribution/tools.ts";
 import { CEPH_PACKAGES } from "../lab/ceph.ts";
 import { BROWSER_PACKAGES, ensureDemoPackages, FRESH_ROOT_PACKAGES } from "../packages.ts";
 import { BEYOND_DEMO } from "../packages/names.ts";
@@ -37,6 +38,7 @@ export function packagesFor(files: readonly string[], dependencies: Dependencies
     ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
     // A browser test uses these nodes, and has no network to install their server.
     ...loaded.has("tests/long/features/imports/proxmox_nodes.ts") ? ["openssh-server", "zstd"] : [],
+    ...has(/^tests\/long\/(release|repositories)_test/) ? debianPackagesOf(RELEASE_TOOLS) : [],
     ...has(/\/(page_protection|page_overdue_buttons|soak)_test/) ? ["rclone"] : [],
   ];
 }
