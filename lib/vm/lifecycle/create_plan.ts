@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { HostMonitor } from "../../host/monitor.ts";
 import { isOtherArchitecture } from "../../model/architecture.ts";
-import { forArchitecture } from "../../model/definition/for_architecture.ts";
-import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import {
   type DefinitionPermissions,
@@ -23,22 +21,23 @@ import { secureBoot } from "../changes/firmware_change.ts";
 import type { Imports } from "../changes/imports.ts";
 import { type DefinitionObstacle, requireNone } from "../changes/obstacles.ts";
 import type { StartCheck } from "../changes/start_check.ts";
-import { planUserData } from "../changes/user_data.ts";
 import { provisioningWipes } from "../luns/vm_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import type { DiskClaims } from "../ownership/claims.ts";
 import { withNewDevices } from "../ownership/known_devices.ts";
+import { builtDefinition } from "./built_definition.ts";
 import {
   type CreateSource,
   type CreateSourceOptions,
   openCreateSource,
   type SourcePlan,
+  takesSubstitutes,
 } from "./create_sources.ts";
-import { claimResources, collectInto, type Plan, type PlanMode, refusedPlan, warningsAbout } from "./plan.ts";
-import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
+import { claimResources, type Plan, type PlanMode, refusedPlan, warningsAbout } from "./plan.ts";
+import type { DiskIdentityOptions } from "../changes/disk_identities.ts";
 import { withIsolation } from "../../domain_xml/isolation.ts";
 import { isInNamesakePool } from "../../model/definition/free_paths.ts";
-import { withOfferedChipset, withSubstitutes } from "../../domain_xml/copies/substitutes.ts";
+import { withSubstitutes } from "../../domain_xml/copies/substitutes.ts";
 import { checkHardware } from "../changes/hardware_check.ts";
 
 /** Dependencies of {@link planCreate}. */
@@ -86,16 +85,14 @@ export async function planCreate(
   const { storage, platform, checker } = o;
   const { duplicateName, arrivesFrom, replaces } = request;
   const what = given?.what ?? msg`create VM "${request.vmdef.name}"`;
-  const warnings: FieldIssue[] = [];
 
   await requireUnusedUuid(o, request, what);
   const source = given ?? await openCreateSource(o, request, mode);
-  const whole = source.definition;
-  const { vmdef, edit, obstacles: unidentified } = whole
-    ? { vmdef: request.vmdef, edit: (xml: string) => xml, obstacles: [] }
-    : await adaptRequest(o, { uuid, request, source, mode }, warnings);
+  const definition = source.definition ?? await builtDefinition(o, uuid, request, source, mode);
+  const { vmdef } = definition;
+  const warnings = [...definition.warnings ?? []];
   const holding = (obstacles: readonly DefinitionObstacle[]): readonly DefinitionObstacle[] =>
-    obstacles.filter((obstacle) => !whole?.excuses?.(obstacle));
+    obstacles.filter((obstacle) => !definition.excuses?.(obstacle));
 
   // What a VM that is deleted first has is free for its successor, so that is checked under its UUID.
   const successor = replaces === undefined || !mode.isDryRun
@@ -112,14 +109,11 @@ export async function planCreate(
     duplicateName,
     arrivesFrom,
     hasExisted: source.hasExisted,
-    isConfirmed: !mode.isDryRun && !whole,
-    mayBeBases: whole?.mayBeBases,
-    isRestored: whole?.isRestored,
+    ...definition.check,
   });
   warnings.push(...checked.warnings, ...source.warnings?.(uuid, vmdef) ?? []);
   const obstacles = [
-    ...unidentified,
-    ...whole?.obstacles ?? [],
+    ...definition.obstacles ?? [],
     ...holding(checked.obstacles),
     ...misplacedDisks(request, checked.warnings),
   ];
@@ -133,9 +127,7 @@ export async function planCreate(
   warnings.push(...sourced.warnings);
   const fit = (xml: string) => withSubstitutes(xml, takesSubstitutes(source, request) ? context : {});
   const fitted = fit(sourced.xml);
-  // A deleted VM or a promoted replica has its disks here already, and only a VM can be changed or moved.
-  const mustReturn = whole !== undefined && (whole.isRestored || arrivesFrom !== undefined);
-  const hardware = await checkHardware(o.hypervisor, fitted.xml, mustReturn ? fitted.xml : undefined);
+  const hardware = await checkHardware(o.hypervisor, fitted.xml, sourced.mustReturn ? fitted.xml : undefined);
   warnings.push(...warningsAbout("vmdef", fitted.warnings.map(safe)), ...hardware.warnings);
   obstacles.push(...sourced.obstacles ?? [], ...hardware.obstacles);
   if (obstacles.length > 0) return refusedPlan(what, obstacles, warnings);
@@ -143,34 +135,32 @@ export async function planCreate(
   const steps: CreateSteps = {
     def,
     async stage(staging, control) {
-      const { newXml: staged, ...draft } = await sourced.stage(staging, control);
+      const { newXml: staged, secretXml, ...draft } = await sourced.stage(staging, control);
       const newXml = fit(staged).xml;
       if (request.ova !== undefined) await requireUnusedUuid(o, request, what); // staging can take hours
+      const isolated = request.isolated ? withIsolation(newXml, Date.now()) : newXml;
       return {
         op: "create",
         vm: uuid,
         oldXml: undefined,
-        newXml: withNewDevices(
-          storage,
-          edit(request.isolated ? withIsolation(newXml, Date.now()) : newXml),
-        ),
-        ...whole && whole.secretXml !== sourced.xml &&
-          { secret: { newXml: withNewDevices(storage, fit(whole.secretXml).xml) } },
-        ...whole && { arrivesFrom },
-        provision: whole ? [] : provision,
+        newXml: withNewDevices(storage, definition.edit?.(isolated) ?? isolated),
+        ...secretXml !== undefined && { secret: { newXml: withNewDevices(storage, fit(secretXml).xml) } },
+        provision,
         remove: new Map(),
         streams: request.streams,
         ifAltered: source.hasExisted || sourced.bringsVariables || arrivesFrom ? "warn" : "refuse",
         duplicateName,
         async confirm(recorded) {
-          const mayBeBases = whole ? undefined : [];
-          const taken = await checker.taken(uuid, vmdef, undefined, checked.plan, mayBeBases, { recorded });
+          const { confirmedBases } = definition;
+          const taken = await checker.taken(uuid, vmdef, undefined, checked.plan, confirmedBases, {
+            recorded,
+          });
           requireNone(holding(taken), what);
         },
         ...draft,
       };
     },
-    wipes: o.wipesLuns && !whole ? provisioningWipes(uuid, vmdef) : undefined,
+    wipes: o.wipesLuns && !sourced.bringsDisks ? provisioningWipes(uuid, vmdef) : undefined,
     succession: sourced.predecessor &&
       succession(o.associations, sourced.predecessor, { uuid, def, xml: sourced.xml }),
     source: sourced,
@@ -179,53 +169,11 @@ export async function planCreate(
     const hasNewVariables = !sourced.bringsVariables && !arrivesFrom;
     warnings.push(...await forecast(o.monitor, steps, hasNewVariables));
   }
-  const effects = whole?.hasOwnEffects
+  const effects = sourced.hasOwnEffects
     ? []
     : await o.associations.effectsOf({ uuid, before: undefined, after: def });
   const startFailures = request.starts ? await o.startCheck.afterChange(uuid, fitted.xml) : [];
   return { what, steps, obstacles: [], warnings, effects, startFailures };
-}
-
-/** Completes the definition of a request for this host. @returns edit: puts its user-data into the XML */
-async function adaptRequest(
-  o: CreatePlanOptions,
-  { uuid, request, source, mode }: {
-    readonly uuid: string;
-    readonly request: CreateRequest;
-    readonly source: CreateSource;
-    readonly mode: PlanMode;
-  },
-  warnings: FieldIssue[],
-): Promise<
-  {
-    readonly vmdef: Vmdef;
-    readonly edit: (xml: string) => string;
-    readonly obstacles: readonly DefinitionObstacle[];
-  }
-> {
-  const { storage, platform } = o;
-  const { arrivesFrom } = request;
-  // A replica brings its user-data in its XML.
-  const requested = arrivesFrom ? withoutHiddenUserData(request.vmdef) : request.vmdef;
-  const userData = await planUserData(storage.tpm, requested, source.userData, {
-    isDryRun: mode.isDryRun,
-    control: collectInto(warnings, "vmdef.user_data"),
-  });
-  const identified = await identifyDisks(o, { vm: uuid, def: userData.def });
-  warnings.push(...identified.warnings);
-  const { arch } = o.monitor.context(identified.def.firmware);
-  const adapted = forArchitecture(identified.def, arch);
-  warnings.push(...adapted.warnings);
-  const offer = takesSubstitutes(source, request) ? await o.hypervisor.offers.current() : undefined;
-  const offered = withOfferedChipset(adapted.def, offer);
-  warnings.push(...warningsAbout("vmdef.machine", offered.warnings.map(safe)));
-  const vmdef = await platform.resolve(offered.def, undefined, collectInto(warnings, "vmdef.cpudef.model"));
-  return { vmdef, edit: (xml) => userData.edit(xml), obstacles: identified.obstacles };
-}
-
-/** A replica's request describes the VM as its source has it. */
-function takesSubstitutes(source: CreateSource, { arrivesFrom }: CreateRequest): boolean {
-  return source.takesSubstitutes === true || arrivesFrom !== undefined;
 }
 
 /** The generated paths that lead into a pool with the VM's name. `createRenumbering` then replaces them. */

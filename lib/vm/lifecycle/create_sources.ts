@@ -14,7 +14,13 @@ import type { FieldIssue } from "../../model/error.ts";
 import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { type BackedUpDisk, restoredFrom } from "../../model/storage/backup.ts";
 import { isFromProxmox } from "../../model/storage/ova.ts";
-import { allDisks, isWritten, type VmCreateOptions, type Vmdef } from "../../model/vm.ts";
+import {
+  allDisks,
+  type DefinitionPermissions,
+  isWritten,
+  type VmCreateOptions,
+  type Vmdef,
+} from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { NewDisk } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
@@ -51,8 +57,8 @@ export interface CreateSource {
   readonly what?: MessageLike;
   /** Whether the machine has run elsewhere, so that it may keep what a new one could not get yet. */
   readonly hasExisted?: boolean;
-  /** Set if it brings a whole domain XML. */
-  readonly definition?: WholeDefinition;
+  /** Set if it brings a whole domain XML. Otherwise the request's is completed, see built_definition.ts. */
+  readonly definition?: NewDefinition;
   /** Whether it was made for another host or QEMU, and gets the nearest hardware that this one has. */
   readonly takesSubstitutes?: boolean;
   readonly userData?: StoredUserData | undefined;
@@ -63,22 +69,24 @@ export interface CreateSource {
   plan(vm: NewVm): Promise<SourcePlan>;
 }
 
-/**
- * A definition that virtxd does not build. The request has what was read from it, and is not adapted. Its
- * disks exist, so none is created or wiped.
- */
-export interface WholeDefinition {
-  /** With its passwords. */
-  readonly secretXml: string;
-  /** See DefinitionChecker.check. */
-  readonly mayBeBases: readonly string[];
-  readonly isRestored: boolean;
-  /** Whether the VM's effects are reported by whoever has supplied it. */
-  readonly hasOwnEffects: boolean;
-  /** Adds its own obstacles to those of the check. */
+/** The definition that is checked, and how. */
+export interface NewDefinition {
+  readonly vmdef: Vmdef;
+  /** What has been found before the check. */
   readonly obstacles?: readonly DefinitionObstacle[];
-  /** Whether an obstacle of the check does not hold for this VM. */
+  readonly warnings?: readonly FieldIssue[];
+  /** See DefinitionChecker.check. */
+  readonly check: {
+    readonly isConfirmed?: boolean;
+    readonly isRestored?: boolean;
+    readonly mayBeBases?: readonly string[];
+  };
+  /** The `mayBeBases` of the second check, which the journal makes. See DefinitionChecker.taken. */
+  readonly confirmedBases?: readonly string[];
+  /** Whether an obstacle of either check does not hold for this VM. */
   excuses?(obstacle: DefinitionObstacle): boolean;
+  /** Puts into the domain XML what the `vmdef` only refers to. */
+  edit?(xml: string): string;
 }
 
 /** A VM whose definition has passed the checks. */
@@ -93,8 +101,12 @@ interface NewVm {
 
 /** The part of the journalled change that a source decides. */
 type Draft =
-  & { readonly newXml: string }
-  & Partial<Pick<ChangePlan, "provision" | "streams" | "copies" | "complete" | "onSnapshot">>;
+  & {
+    readonly newXml: string;
+    /** The same with its passwords, if it has any. */
+    readonly secretXml?: string | undefined;
+  }
+  & Partial<Pick<ChangePlan, "arrivesFrom" | "provision" | "streams" | "copies" | "complete" | "onSnapshot">>;
 
 /** A source's share of the plan. */
 export interface SourcePlan {
@@ -106,6 +118,12 @@ export interface SourcePlan {
   /** The UUID of a running VM whose disks are copied. */
   readonly runningOriginal?: string | undefined;
   readonly bringsVariables?: boolean;
+  /** Whether its disks exist with their data, so that none may be wiped. */
+  readonly bringsDisks?: boolean;
+  /** Whether it is defined even if this host lacks its hardware, since only a VM can be changed or moved. */
+  readonly mustReturn?: boolean;
+  /** Whether the VM's effects are reported by whoever has supplied it. */
+  readonly hasOwnEffects?: boolean;
   /** Whether the VM may get a TPM whose keys are sealed to its present UEFI variables. */
   readonly bringsTpm?: boolean;
   /** Whether its UEFI variables must stay as they are, even if their keys are outdated. */
@@ -143,6 +161,14 @@ export async function openCreateSource(
   const restored = backup && backupSource(o, backup);
   if (ova !== undefined) return importSource(o, { ...request, ova }, restored);
   return restored ?? requestSource(o);
+}
+
+/** A replica's request describes the VM as its source has it. */
+export function takesSubstitutes(
+  source: CreateSource,
+  { arrivesFrom }: Pick<DefinitionPermissions, "arrivesFrom">,
+): boolean {
+  return source.takesSubstitutes === true || arrivesFrom !== undefined;
 }
 
 /** The backup that a VM is restored from. One that only gets a data disk from it is not that machine. */

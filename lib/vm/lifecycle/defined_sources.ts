@@ -10,11 +10,12 @@ import {
   type Vmdef,
   type VmImportOptions,
 } from "../../model/vm.ts";
+import type { ChangePlan } from "../changes/change_plan.ts";
 import type { ImportedDomain } from "../changes/imports.ts";
 import type { DefinitionObstacle } from "../changes/obstacles.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 import type { CreateRequest } from "./create_plan.ts";
-import type { CreateSource } from "./create_sources.ts";
+import type { CreateSource, SourcePlan } from "./create_sources.ts";
 import type { Undeletion } from "../changes/undeleted_vm.ts";
 
 /** What planCreate takes. */
@@ -37,20 +38,19 @@ export function fileImport(
       hasExisted: true,
       takesSubstitutes: true,
       definition: {
-        secretXml,
-        mayBeBases: allDisks(def).map(({ path }) => path).filter((path) => !written.includes(path)),
-        isRestored: false,
-        hasOwnEffects: isFromRemote,
+        vmdef: def,
         obstacles,
+        check: {
+          mayBeBases: allDisks(def).map(({ path }) => path).filter((path) => !written.includes(path)),
+        },
       },
       plan: () =>
         Promise.resolve({
-          warnings: [],
-          xml,
-          bringsVariables: true,
+          ...wholePlan(xml, secretXml, { arrivesFrom }),
           bringsTpm: true,
           keepsVariables: isFromRemote,
-          stage: () => Promise.resolve({ newXml: xml }),
+          hasOwnEffects: isFromRemote,
+          mustReturn: arrivesFrom !== undefined,
         }),
     },
   };
@@ -86,17 +86,26 @@ export function undeletedVm(
       hasExisted: true,
       takesSubstitutes: true,
       // The VM had all its disks when it was deleted.
-      definition: { secretXml, mayBeBases: paths, isRestored: true, hasOwnEffects: true, excuses },
+      definition: { vmdef: def, check: { mayBeBases: paths, isRestored: true }, excuses },
       plan: () =>
         Promise.resolve({
-          warnings: [],
-          xml,
-          bringsVariables: true,
+          ...wholePlan(xml, secretXml, giveState ? { complete: giveState } : {}),
           keepsVariables: true,
-          stage: () => Promise.resolve({ newXml: xml, ...giveState && { complete: giveState } }),
+          hasOwnEffects: true,
+          mustReturn: true,
         }),
     },
   };
+}
+
+/** Defines a domain XML whose disks and UEFI variables exist. */
+function wholePlan(
+  xml: string,
+  secretXml: string,
+  more: Pick<ChangePlan, "arrivesFrom" | "complete">,
+): SourcePlan {
+  const draft = { newXml: xml, secretXml: secretXml === xml ? undefined : secretXml, provision: [], ...more };
+  return { warnings: [], xml, bringsDisks: true, bringsVariables: true, stage: () => Promise.resolve(draft) };
 }
 
 function pathFields(def: Vmdef, isMeant: (disk: Disk) => boolean): readonly string[] {
