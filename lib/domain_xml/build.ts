@@ -5,6 +5,7 @@ import { msg } from "../model/message.ts";
 import { chipsetOf, resolveMachine, XAPIC_VCPUS_MAX } from "../model/cluster/machine_type.ts";
 import type { Operation } from "../model/operation.ts";
 import { variablesPath } from "../model/paths.ts";
+import { isMissing } from "../model/definition/host_offer.ts";
 import { withKeptSettings } from "../model/definition/settings.ts";
 import { allDisks, type Net, vcpus, type Vmdef } from "../model/vm.ts";
 import { cpuElement, effectiveCpuModel } from "./build_cpu.ts";
@@ -94,7 +95,7 @@ function domainElement(
       layout.controllers,
       pciControllers(def, context),
       def.nets.map((net) => interfaceElement(net, def.vlanid)),
-      fixedDevices(context),
+      fixedDevices(def, context),
       watchdogElement(def.watchdog),
     ),
   );
@@ -169,7 +170,8 @@ export function osElement(uuid: string, def: Vmdef, context: DomainContext): Xml
     const variables = context.domainType === "test" ? undefined : element("nvram", {}, variablesPath(uuid));
     return element("os", { firmware: "efi" }, type, firmwareElement(def.secure_boot ?? false), variables);
   }
-  const firmware = context.capabilities?.firmware.has("bios") ? "bios" : undefined;
+  const knowsBios = context.capabilities?.firmware.has("bios") && isOffered("firmware:bios", def, context);
+  const firmware = knowsBios ? "bios" : undefined;
   return element("os", { firmware }, type, element("bios", { useserial: "no", rebootTimeout: -1 }));
 }
 
@@ -188,6 +190,12 @@ function isCurrent(chipset: string, { offer, clusterMachines }: DomainContext): 
   const common = resolveMachine(chipset, clusterMachines);
   const machine = common === chipset ? resolveMachine(chipset, offer?.machines) : common;
   return offer !== undefined && offer.machines.includes(machine) && !offer.deprecated.includes(machine);
+}
+
+/** By the answer that the check of the result will use. An unknown offer has everything. */
+function isOffered(part: string, def: Vmdef, context: DomainContext): boolean {
+  const { offer } = context;
+  return offer === undefined || !isMissing(offer, chipsetOf(machineName(def, context) ?? ""), part);
 }
 
 function featuresElement(context: DomainContext): XmlElement {
@@ -251,7 +259,7 @@ export function interfaceElement(net: Net, vlanid: number): XmlElement {
  * libvirt refuses "spicevmc" without SPICE graphics, and a guest with QEMU's own implementation
  * ("qemu-vdagent") cannot be migrated.
  */
-function fixedDevices(context: DomainContext): readonly XmlElement[] {
+function fixedDevices(def: Vmdef, context: DomainContext): readonly XmlElement[] {
   const { capabilities } = context;
   const has = (known: ReadonlySet<string> | undefined, name: string) => known?.has(name) ?? true;
   return [
@@ -260,7 +268,7 @@ function fixedDevices(context: DomainContext): readonly XmlElement[] {
     element("console", { type: "pty" }, element("target", { type: "virtio", port: 1 })),
     element("graphics", { type: "vnc" }, NO_LISTENER),
     element("audio", { id: 1, type: "none" }),
-    has(capabilities?.videoModels, "virtio")
+    isOffered("video:virtio", def, context)
       ? element("video", {}, element("model", { type: "virtio", heads: 1, primary: "yes" }))
       : undefined,
     ...context.arch === "aarch64" ? ARM_INPUT_DEVICES : [],

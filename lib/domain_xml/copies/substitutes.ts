@@ -90,6 +90,15 @@ export function withOfferedChipset(
   return { def: { ...def, machine: "q35", osdisk, disks }, warnings: [warning] };
 }
 
+/**
+ * The machine type for a VM from another product: its own if all hosts have that, so that it can migrate, and
+ * otherwise its chipset.
+ */
+export function portableMachine(machine: string, { offer, clusterMachines }: Host): string {
+  const machines = [...clusterMachines ?? offer?.machines ?? []];
+  return machines.length === 0 || machines.includes(machine) ? machine : chipsetOf(machine);
+}
+
 /** The firmware of arm64 has no driver for VGA. */
 function candidatesFor(kind: string, { arch }: HostOffer): readonly string[] {
   if (arch === "aarch64" && (kind === "video" || kind === "nic")) return ["virtio"];

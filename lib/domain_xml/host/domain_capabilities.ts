@@ -38,7 +38,6 @@ export interface DomainCapabilities {
   /** The most that a guest can get here, which is less than the physical CPU has. Undefined if unknown. */
   readonly hostCpu: CpuModel | undefined;
   /** Undefined, here and below, if this libvirt does not list them. */
-  readonly videoModels: ReadonlySet<string> | undefined;
   readonly rngBackends: ReadonlySet<string> | undefined;
   readonly enlightenments: ReadonlySet<string> | undefined;
   readonly genid: boolean;
@@ -70,7 +69,6 @@ export function parseDomainCapabilities(xml: string): DomainCapabilities {
       children(custom, "model").filter((model) => attribute(model, "usable") === "yes").map(trimmedText),
     ),
     hostCpu: hostCpu.model === "" ? undefined : hostCpu,
-    videoModels: enumValues(child(devices, "video"), "modelType"),
     rngBackends: enumValues(child(devices, "rng"), "backendModel"),
     enlightenments: enumValues(descend(root, "features", "hyperv"), "features"),
     genid: isSupported(descend(root, "features", "genid")),

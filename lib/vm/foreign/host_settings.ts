@@ -6,7 +6,7 @@ import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { cpuQuota } from "./cpu_limits.ts";
 import type { SourceFacts } from "./source_facts.ts";
 
-export interface HostOffer {
+export interface HostResources {
   readonly equipment: Pick<Equipment, "lacks">;
   /** The named CPU models that it can run. */
   readonly cpuModels: ReadonlySet<string>;
@@ -25,7 +25,7 @@ export const DEFAULT_CPU_MODEL = "host-model";
 export async function withHostSettings(
   found: Vmdef,
   { cpuLimitMHz }: SourceFacts,
-  { equipment, cpuModels, mhz, hugepagesMiB }: HostOffer,
+  { equipment, cpuModels, mhz, hugepagesMiB }: HostResources,
 ): Promise<{ readonly def: Vmdef; readonly dropped: readonly string[] }> {
   const lacking = (await equipment.lacks(needsIn(found))).map(({ need }) => need);
   const lacks = (kind: string): boolean => lacking.some((need) => need.startsWith(`${kind}:`));

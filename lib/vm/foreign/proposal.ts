@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { msg, safe, withListFields } from "../../model/message.ts";
-import { chipsetOf } from "../../model/cluster/machine_type.ts";
 import type { DomainContext } from "../../domain_xml/context.ts";
+import { portableMachine } from "../../domain_xml/copies/substitutes.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
 import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX, RELAXED_ITEMS_MAX } from "../../model/limits.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
@@ -39,7 +39,7 @@ import { readOvf } from "./ovf.ts";
 import { locateVolume, readProxmoxSource } from "./proxmox_source.ts";
 import { readVmx } from "./vmx.ts";
 import { vmDirectory } from "../../model/definition/new_paths.ts";
-import { DEFAULT_CPU_MODEL, type HostOffer, withHostSettings } from "./host_settings.ts";
+import { DEFAULT_CPU_MODEL, type HostResources, withHostSettings } from "./host_settings.ts";
 import { isSet, RESERVED_FIELDS } from "../../model/vm_fields.ts";
 
 const DISKS_MAX = 256;
@@ -53,7 +53,7 @@ export async function propose(
   path: string,
   choice: OvaChoice,
   isUnused: (uuid: string) => Promise<boolean>,
-  host: Pick<DomainContext, "arch" | "machines" | "clusterMachines"> & HostOffer,
+  host: Pick<DomainContext, "arch" | "offer" | "clusterMachines"> & HostResources,
 ): Promise<OvaProposal> {
   return await onStorage(`Cannot read "${sourceName(path)}"`, async () => {
     await using source = await appliances.open(path);
@@ -61,9 +61,7 @@ export async function propose(
     if (vm.arch && vm.arch !== host.arch) refuse(`it is a VM for ${vm.arch}, and this host is ${host.arch}`);
     // An export often returns to the cluster that has its original, or remains of it.
     const uuid = vm.isUuidOptional && vm.uuid && !await isUnused(vm.uuid) ? undefined : vm.uuid;
-    const machines = [...host.clusterMachines ?? host.machines ?? []];
-    const isLacking = def.machine && !vm.isOwn && machines.length > 0 && !machines.includes(def.machine);
-    const machine = isLacking ? chipsetOf(def.machine) : def.machine;
+    const machine = def.machine && !vm.isOwn ? portableMachine(def.machine, host) : def.machine;
     const name = importedName(vm.def.name ?? "", vm.isOwn);
     const located = await Array.fromAsync(vm.disks, (disk) => locate(source, disk, choice));
     const directory = vmDirectory(name, SHARED_ROOT, await pools.takenFor(name));

@@ -112,12 +112,18 @@ Deno.test("every interface gets the VLAN, and it is remembered if there is no in
 
 Deno.test("devices and threads that the host lacks are omitted", () => {
   const lacking = {
-    videoModels: new Set<string>(),
     rngBackends: new Set<string>(),
     iothreads: false,
   };
   const all = smallXml({});
-  const fewer = smallXml({}, lacking);
+  const offer = {
+    arch: "x86_64",
+    emulator: "",
+    machines: [],
+    deprecated: [],
+    missing: { pc: ["video:virtio"] },
+  };
+  const fewer = buildDomainXml(UUID, SMALL_VMDEF, { ...DEBIAN, capabilities: { ...PC, ...lacking }, offer });
   for (const part of ["<video>", "<rng ", "<iothreads>", "iothread="]) {
     assert.ok(all.includes(part), part);
     assert.ok(!fewer.includes(part), part);

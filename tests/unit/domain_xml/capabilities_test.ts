@@ -67,7 +67,6 @@ Deno.test("the capabilities of a machine type are read from libvirt 9.0", () => 
     cpuModes: new Set(["maximum", "host-model", "custom"]),
     cpuModels: [true, false],
     knownCpuModels: [true, true],
-    videoModels: new Set(["vga", "cirrus", "vmvga", "qxl", "virtio", "none", "bochs", "ramfb"]),
     rngBackends: new Set(["random", "egd", "builtin"]),
     genid: true,
   });
@@ -75,10 +74,10 @@ Deno.test("the capabilities of a machine type are read from libvirt 9.0", () => 
 });
 
 Deno.test("an unsupported device has no values, and one that is not listed is unknown", () => {
-  const { videoModels, rngBackends, genid } = parseDomainCapabilities(
-    "<domainCapabilities><devices><video supported='no'><enum name='modelType'><value>vga</value></enum></video></devices></domainCapabilities>",
+  const { rngBackends, enlightenments, genid } = parseDomainCapabilities(
+    "<domainCapabilities><devices><rng supported='no'><enum name='backendModel'><value>random</value></enum></rng></devices></domainCapabilities>",
   );
-  assert.deepEqual([videoModels, rngBackends, genid], [new Set(), undefined, false]);
+  assert.deepEqual([rngBackends, enlightenments, genid], [new Set(), undefined, false]);
 });
 
 Deno.test("the firmware's version and date are read from SMBIOS, or are empty", () => {
