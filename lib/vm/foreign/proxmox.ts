@@ -59,7 +59,8 @@ export function readProxmox(
   const tpmVolume = placeOf(config, "tpmstate0", devices);
 
   const arch = config.take("arch")?.replace("x86_64", "") || undefined;
-  const formerMachine = machineOf(config, arch);
+  const createdWith = /creation-qemu=(\d+\.\d+)/.exec(config.peek("meta") ?? "")?.[1] ?? "1.0";
+  const formerMachine = pinnedForWindows(config, machineOf(config, arch), createdWith);
   const formerChipset = chipsetOf(formerMachine);
   const machine = secure_boot && formerChipset === "pc" ? "q35" : formerMachine;
   const chipset = chipsetOf(machine);
@@ -67,7 +68,6 @@ export function readProxmox(
   const netKeys = config.names.filter((key) => /^net\d+$/.test(key)).sort(byAddress([]));
   const nets = netKeys.map((key) => readNic(key, config.options(key), hasFirewallRules !== undefined));
   // Proxmox lets a Linux guest keep the slots of the QEMU that it was created with.
-  const createdWith = /creation-qemu=(\d+\.\d+)/.exec(config.peek("meta") ?? "")?.[1] ?? "1.0";
   const version = machineVersion(formerMachine) ||
     (config.peek("ostype") === "l26" ? machineVersion(`-${createdWith}`) : Infinity);
   const isOldQ35 = version < machineVersion("pc-q35-6.1");
@@ -119,6 +119,16 @@ function machineOf(config: ProxmoxConfig, arch: string | undefined): string {
   options.takeImplied({ "enable-s3": false, "enable-s4": false });
   return (options.take("type") || (arch ? "virt" : "pc"))
     .replace(/(\+pve\d+)?(\.pxe)?$/, "").replace(/^pc-(?=\d)/, "pc-i440fx-");
+}
+
+/**
+ * Proxmox runs Windows on a fixed version even if its configuration names none (`get_vm_machine`). On a newer
+ * one, the guest would see new NICs, and lose their addresses.
+ */
+function pinnedForWindows(config: ProxmoxConfig, machine: string, createdWith: string): string {
+  if (!config.peek("ostype")?.startsWith("w") || !["pc", "q35"].includes(machine)) return machine;
+  const version = machineVersion(`-${createdWith}`) >= machineVersion("-9.1") ? createdWith : "5.1";
+  return `pc-${machine === "pc" ? "i440fx" : machine}-${version}`;
 }
 
 function sectionLosses({ snapshots, pending, strayLines }: ProxmoxConfig): readonly string[] {

@@ -13,10 +13,12 @@ import { cpuPin, cpuQuota, cpuWeight } from "./cpu_limits.ts";
 const COVERED_CPU_MODELS = /^(host|max|kvm(32|64)|qemu(32|64)|x86-64-v\d(-AES)?)$/;
 /** These flags of Proxmox are no features of a CPU. */
 const OTHER_FLAGS = /^.(hv-|nested-virt)/;
-const VIDEO_CARDS: ReadonlyMap<string, VideoModel> = new Map([["std", "vga"], ["cirrus", "cirrus"], [
-  "none",
-  "none",
-]]);
+const VIDEO_CARDS: ReadonlyMap<string, VideoModel> = new Map([
+  ["std", "vga"],
+  ["cirrus", "cirrus"],
+  ["qxl", "qxl"],
+  ["none", "none"],
+]);
 const SERIAL_PORTS = [0, 1, 2, 3];
 
 /** @throws VirtxError invalid */
