@@ -15,6 +15,7 @@ import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
 import { isOff, readVm } from "../../../page/actions/definitions.ts";
 import { type LiveChoice, restoringAsNew, restoringInPlace } from "./restores.ts";
 import { countIn } from "../../../page/objects/values.ts";
+import { hardwareFields, hardwarePlan, type HardwareValues, SAVED_HARDWARE } from "./hardware_choice.ts";
 import { useNetworkMapping } from "./network_mapping.ts";
 import type { Values } from "../../../page/parts/form_field.tsx";
 import type { Vmdef } from "../../../model/vm.ts";
@@ -158,6 +159,7 @@ function copyName(original: string): string {
 
 type NewVmValues =
   & Values
+  & HardwareValues
   & Readonly<Record<"name" | "pool" | "host" | "bandwidth", string>>
   & Readonly<Record<"start" | "isolated" | "live", boolean>>;
 
@@ -189,6 +191,7 @@ function NewVmForm(
         host: "",
         start: isIsolated,
         isolated: isIsolated,
+        ...SAVED_HARDWARE,
         ...NOT_LIVE,
       }}
       fields={({ live, isolated }) => [
@@ -201,11 +204,13 @@ function NewVmForm(
         { key: "isolated", label: "Isolate it from all networks" },
         LIVE_FIELD,
         live ? BANDWIDTH_FIELD : { key: "start", label: "Start it afterwards" },
+        ...hardwareFields(backup.vmdef),
       ]}
       plan={({ pool, host, start, isolated, ...values }) => {
         const how = livePlan(values.live, values.bandwidth);
         const name = values.name || undefined;
         const { nets, words } = mapping.plan(values);
+        const { hardware, words: hardwareWords } = hardwarePlan(values);
         const restored = name ?? backup.vmdef.name;
         return {
           call: restoringAsNew(backup, {
@@ -215,6 +220,7 @@ function NewVmForm(
             nets,
             start,
             ...isolated && { isolated },
+            ...hardware && { hardware },
             ...source !== undefined && { original_off: true },
             ...how.body,
           }),
@@ -225,10 +231,11 @@ function NewVmForm(
             backup.name,
             ...flags({ name, pool, host: host && cluster.hostName(host), start, isolated }),
             ...words,
+            ...hardwareWords,
             ...how.words,
           ],
           effects: [
-            `${restored} is created with the hardware and disks of ${timeOf(backup)}.`,
+            `${restored} is created with the ${hardware ? "" : "hardware and "}disks of ${timeOf(backup)}.`,
             name ? "It gets new MAC addresses." : "It gets its MAC addresses back.",
             isolated && "Its NICs stay disconnected until you reconnect it.",
             ...how.effects,

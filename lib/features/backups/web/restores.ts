@@ -2,7 +2,7 @@
 /** The calls that restore a backup. The host plans them; for an older one, the page does. */
 import type { Backup, RestoreVerdict } from "../../../model/api.gen.ts";
 import { planInPlace, type StatedPair } from "../model/restore/in_place.ts";
-import { fittedToHost, planNewVm } from "../model/restore/new_vm.ts";
+import { fittedToHost, type HardwareChoice, planNewVm } from "../model/restore/new_vm.ts";
 import {
   type DiskChoice,
   diskSteps,
@@ -50,6 +50,7 @@ export function restoringAsNew(
     readonly host: string | undefined;
     readonly start: boolean;
     readonly isolated?: true;
+    readonly hardware?: HardwareChoice;
   },
 ): PlannedCall {
   const { vm: uuid } = backup;

@@ -66,6 +66,15 @@ Deno.test("an administrator backs up, restores and reverts in a browser", async 
     await cli.must("virtx vm kill copy --yes && virtx vm delete copy --storage --now --yes");
   });
 
+  await ui.job("a copy is restored with other hardware", await tabOf("archive", "backups"), async () => {
+    const entries = { "Name of the new VM": "refitted", "Machine type": "q35", "Video card": "bochs" };
+    await ui.does(/^Restore as new/, entries, "restore-hardware");
+    const { machine = "", video } = (await lab.vm("refitted")).def;
+    assert.match(machine, /q35/);
+    assert.equal(video, "bochs");
+    await cli.must("virtx vm delete refitted --storage --now --yes");
+  });
+
   await ui.job("a running VM is restored live, in place", await tabOf("shop", "backups"), async () => {
     const before = (await lab.vm("shop")).def.osdisk.path;
     await ui.does(/^Restore shop/, {
