@@ -8,13 +8,14 @@
  */
 import { exists } from "../files.ts";
 import { hashOf } from "../guest/image_cache.ts";
+import { IS_MODULAR, QEMU, QEMU_MODULES, VM_DAEMON } from "./packaging.ts";
 import { CACHE } from "./rootfs.ts";
 import type { ServiceHost } from "./services.ts";
 
 /** libvirt finds it before /usr/bin. */
 export const WRAPPER = "/usr/local/bin/qemu-system-x86_64";
-export const QEMU = "/usr/bin/qemu-system-x86_64";
-export const QEMU_MODULES = "/usr/lib/x86_64-linux-gnu/qemu";
+/** The modular stack has no wrapper, so that libvirt runs QEMU from where RHEL has it. */
+const EMULATOR = IS_MODULAR ? QEMU : WRAPPER;
 
 const SOURCE = new URL("emulator.sh", import.meta.url);
 const CAPABILITIES = "/var/cache/libvirt/qemu/capabilities";
@@ -26,21 +27,27 @@ const CAPABILITIES = "/var/cache/libvirt/qemu/capabilities";
  */
 export async function installEmulator(directory: string): Promise<boolean> {
   const wrapper = `${directory}/local/bin/qemu-system-x86_64`;
-  // The mount point that an earlier version of the lab has left is empty.
-  if (await exists(wrapper) && (await Deno.stat(wrapper)).size > 0) return false;
-  await Deno.writeTextFile(wrapper, await Deno.readTextFile(SOURCE));
-  await Deno.chmod(wrapper, 0o755);
   const cache = `${directory}/root${CAPABILITIES}`;
+  if (IS_MODULAR ? await exists(cache) : !await installWrapper(wrapper)) return false;
   await Deno.mkdir(cache, { recursive: true });
   const template = await templatePath();
   const files: Record<string, string> = await exists(template)
     ? JSON.parse(await Deno.readTextFile(template))
     : {};
-  const ctime = `<qemuctime>${await changeSecond(wrapper)}<`;
+  const ctime = `<qemuctime>${await changeSecond(IS_MODULAR ? QEMU : wrapper)}<`;
   for (const [name, xml] of Object.entries(files)) {
-    const isOfWrapper = xml.includes(`<emulator>${WRAPPER}<`);
-    await Deno.writeTextFile(`${cache}/${name}`, isOfWrapper ? xml.replace(/<qemuctime>\d+</, ctime) : xml);
+    const isOfEmulator = xml.includes(`<emulator>${EMULATOR}<`);
+    await Deno.writeTextFile(`${cache}/${name}`, isOfEmulator ? xml.replace(/<qemuctime>\d+</, ctime) : xml);
   }
+  return true;
+}
+
+/** Returns false if the host has its wrapper already. */
+async function installWrapper(path: string): Promise<boolean> {
+  // The mount point that an earlier version of the lab has left is empty.
+  if (await exists(path) && (await Deno.stat(path)).size > 0) return false;
+  await Deno.writeTextFile(path, await Deno.readTextFile(SOURCE));
+  await Deno.chmod(path, 0o755);
   return true;
 }
 
@@ -53,7 +60,7 @@ export async function keepCapabilities(host: ServiceHost): Promise<void> {
   for await (const { name } of Deno.readDir(host.disk + CAPABILITIES)) {
     if (name.endsWith(".xml")) files[name] = await Deno.readTextFile(`${host.disk}${CAPABILITIES}/${name}`);
   }
-  if (!Object.values(files).some((xml) => xml.includes(`<emulator>${WRAPPER}<`))) return;
+  if (!Object.values(files).some((xml) => xml.includes(`<emulator>${EMULATOR}<`))) return;
   const copy = await Deno.makeTempFile({ dir: CACHE });
   await Deno.writeTextFile(copy, JSON.stringify(files));
   await Deno.rename(copy, template);
@@ -67,7 +74,7 @@ export async function changeSecond(path: string): Promise<number> {
 
 /** An upgrade of QEMU or libvirt on the machine leads to another template. */
 async function templatePath(): Promise<string> {
-  const times = await Promise.all([QEMU, QEMU_MODULES, "/usr/sbin/libvirtd"].map(changeSecond));
+  const times = await Promise.all([QEMU, QEMU_MODULES, `/usr/sbin/${VM_DAEMON}`].map(changeSecond));
   return `${CACHE}/capabilities-${await hashOf([
     ...times.map(String),
     await Deno.readTextFile(SOURCE),

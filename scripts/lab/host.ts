@@ -2,6 +2,7 @@
 import { type CommandOptions, type CommandOutput, must, run } from "../command.ts";
 import { installEmulator, keepCapabilities } from "./emulator.ts";
 import { connectHost } from "./network.ts";
+import { QEMU_PROCESS, VM_DAEMON } from "./packaging.ts";
 import { type Namespace, Realm } from "./realm.ts";
 import { buildRoot, enterRoot, HOST_PATH } from "./rootfs.ts";
 import { configureSanlock, startSanlock } from "./sanlock.ts";
@@ -173,7 +174,7 @@ export class LabHost implements ServiceHost {
     if (!realm) return { name, address, uuid, pid: undefined, libvirtd: false, serf: false, guests: 0 };
     const processes = await this.path("/proc");
     const [libvirtd, serf, guests] = await Promise.all([
-      this.run(daemonStatus("libvirtd")),
+      this.run(daemonStatus(VM_DAEMON)),
       this.run(daemonStatus("serf")),
       countGuests(processes),
     ]);
@@ -208,7 +209,7 @@ async function countGuests(proc: string): Promise<number> {
   for await (const entry of Deno.readDir(proc)) {
     if (!/^\d+$/.test(entry.name)) continue;
     const name = await Deno.readTextFile(`${proc}/${entry.name}/comm`).catch(() => ""); // it may just have ended
-    if (!name.startsWith("qemu-system")) continue;
+    if (!QEMU_PROCESS.test(name)) continue;
     // virtxd asks a QEMU without a machine for its devices.
     const command = await Deno.readTextFile(`${proc}/${entry.name}/cmdline`).catch(() => "");
     if (!command.includes("\0none,accel=")) guests++;

@@ -24,13 +24,19 @@ const BUILD_PACKAGES = [
 
 /** Returns a directory with the modular daemons of the installed libvirt. They are compiled once. */
 export async function modularDaemons(): Promise<string> {
-  const version = (await must(["virsh", "--version"])).trim();
-  const name = await hashOf([version, ...DAEMONS, await Deno.readTextFile(SCRIPT)]);
-  return await cached(`${ROOT}/.lab/cache/modular-libvirt`, name, async (work) => {
-    await ensureOnly(silentProgress, BUILD_PACKAGES);
-    await must(["sh", SCRIPT, version, ...DAEMONS], { cwd: work, timeoutMs: 1_800_000 });
-    return `${work}/sbin`;
-  });
+  const name = await hashOf([await libvirtVersion(), ...DAEMONS, await Deno.readTextFile(SCRIPT)]);
+  return await cached(`${ROOT}/.lab/cache/modular-libvirt`, name, (work) => compileDaemons(work, DAEMONS));
+}
+
+/** Compiles these daemons below an empty directory, and returns the directory `sbin` that has them. */
+export async function compileDaemons(work: string, daemons: readonly string[]): Promise<string> {
+  await ensureOnly(silentProgress, BUILD_PACKAGES);
+  await must(["sh", SCRIPT, await libvirtVersion(), ...daemons], { cwd: work, timeoutMs: 1_800_000 });
+  return `${work}/sbin`;
+}
+
+async function libvirtVersion(): Promise<string> {
+  return (await must(["virsh", "--version"])).trim();
 }
 
 /** Replaces the libvirtd of a bare host by the daemons in `directory`, as RHEL and SUSE run them. */

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Takes devices, machine types and firmware from one lab host, as an upgrade might. */
 import { Buffer } from "node:buffer";
-import { changeSecond, QEMU, QEMU_MODULES, WRAPPER } from "./emulator.ts";
+import { changeSecond, WRAPPER } from "./emulator.ts";
 import type { LabHost } from "./host.ts";
+import { QEMU, QEMU_MODULES } from "./packaging.ts";
 import { until } from "./until.ts";
 
 export interface Reduction {
@@ -17,7 +18,7 @@ export interface Reduction {
 }
 
 const WORK = "/usr/local/reduced";
-const DESCRIPTORS = "/usr/share/qemu/firmware";
+export const DESCRIPTORS = "/usr/share/qemu/firmware";
 
 /**
  * Replaces the host's earlier reduction, so `{}` gives everything back. Guests keep running, and neither
@@ -51,7 +52,7 @@ export async function reduceQemu(host: LabHost, reduction: Reduction): Promise<v
 }
 
 /** QEMU finds its types by name, so one that has another first letter is gone. */
-function withoutTypes(executable: Uint8Array, names: readonly string[]): Uint8Array {
+export function withoutTypes(executable: Uint8Array, names: readonly string[]): Uint8Array {
   const bytes = Buffer.from(executable);
   for (const name of names) {
     if (!bytes.includes(`${name}\0`)) throw new Error(`${QEMU} has no type ${name}`);
@@ -63,7 +64,7 @@ function withoutTypes(executable: Uint8Array, names: readonly string[]): Uint8Ar
 }
 
 /** A descriptor in /etc replaces the one of that name, and an empty one hides it (QEMU's firmware.json). */
-async function overrideDescriptors(
+export async function overrideDescriptors(
   directory: string,
   firmware: NonNullable<Reduction["firmware"]>,
 ): Promise<void> {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { exists } from "../files.ts";
+import { IS_MODULAR, MODULAR_DAEMONS, MODULAR_UNITS } from "./packaging.ts";
 import { DRIVERS } from "./rootfs.ts";
 import { SHARED_STORAGE } from "./shared_storage.ts";
 import { clusterOf, type HostRecord, type LabRecord } from "./state.ts";
@@ -85,7 +86,9 @@ export async function configureServices(host: ServiceHost, lab: LabRecord): Prom
   await Deno.mkdir(`${host.disk}/etc/serf`, { recursive: true });
   const certificate = await Deno.lstat(`${host.disk}/etc/pki/libvirt/servercert.pem`).catch(() => undefined);
   const libvirtd = LIBVIRTD_CONF(host.record, certificate !== undefined).trimStart();
-  await Deno.writeTextFile(`${host.disk}/etc/libvirt/libvirtd.conf`, libvirtd);
+  for (const daemon of IS_MODULAR ? MODULAR_DAEMONS : ["libvirtd"]) {
+    await Deno.writeTextFile(`${host.disk}/etc/libvirt/${daemon}.conf`, libvirtd);
+  }
   const qemu = `${host.disk}/etc/libvirt/qemu.conf`;
   // What virtxd's setup has added there lasts, as on a real host.
   if (!(lab.bare && await exists(qemu))) {
@@ -95,6 +98,7 @@ export async function configureServices(host: ServiceHost, lab: LabRecord): Prom
   await Deno.remove(`${networks}/autostart/default.xml`).catch(() => {}); // it does not exist the first time
   await Deno.symlink("/etc/libvirt/qemu/networks/default.xml", `${networks}/autostart/default.xml`);
   if (lab.bare) return;
+  if (IS_MODULAR) await enableProxySockets(host, ["admin", "tcp", ...certificate ? ["tls"] : []]);
   const agent = {
     node_name: host.record.name,
     bind: host.record.address,
@@ -108,13 +112,20 @@ export async function configureServices(host: ServiceHost, lab: LabRecord): Prom
   await Deno.writeTextFile(`${host.disk}/etc/serf/agent.json`, JSON.stringify(agent, undefined, 2) + "\n");
 }
 
+/** With socket activation, units decide where libvirt listens, and its settings do not. */
+async function enableProxySockets(host: ServiceHost, kinds: readonly string[]): Promise<void> {
+  const wants = `${host.disk}/etc/systemd/system/multi-user.target.wants`;
+  await Deno.mkdir(wants, { recursive: true });
+  for (const kind of kinds) await Deno.writeTextFile(`${wants}/virtproxyd-${kind}.socket`, "");
+}
+
 /** The text of /etc/hosts: every host of the lab by name. */
 export function hostsFile(lab: LabRecord): string {
   const lines = ["127.0.0.1 localhost", ...lab.hosts.map((other) => `${other.address} ${other.name}`)];
   return lines.join("\n") + "\n";
 }
 
-/** Starts libvirtd unless it runs, and waits until it answers. */
+/** Starts libvirtd, or the modular daemons, unless it runs, and waits until it answers. */
 export async function startLibvirtd(host: ServiceHost): Promise<void> {
   // libvirtd goes into the background when it listens.
   const args = ["--daemon", "--listen", "--pid-file=/run/libvirtd.pid"];
@@ -129,7 +140,7 @@ export async function startLibvirtd(host: ServiceHost): Promise<void> {
     `LD_PRELOAD=/usr/local/lib/${SHARED_STORAGE}`,
     `LIBVIRT_DRIVER_DIR=/usr/local/${DRIVERS}`,
   ];
-  await host.exec(["env", ...variables, ...start]);
+  await host.exec(IS_MODULAR ? [MODULAR_UNITS, "boot"] : ["env", ...variables, ...start]);
   await until(`libvirtd on ${host.record.name} to answer`, async () => {
     try {
       return await host.exec(["virsh", "--connect=qemu:///system", "uri"]);
@@ -172,6 +183,7 @@ export function startDaemon(name: string, [program = "", ...args]: readonly stri
 
 /** Returns the command that stops such a program: with SIGTERM, and after 30 s with SIGKILL. */
 export function stopDaemon(name: string): string[] {
+  if (IS_MODULAR && name === "libvirtd") return [MODULAR_UNITS, "halt"];
   return startStop("stop", name, ["--oknodo", "--remove-pidfile", "--retry", "TERM/30/KILL/5"]);
 }
 

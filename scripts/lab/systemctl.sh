@@ -108,6 +108,7 @@ change_mount() {
 }
 
 start() {
+  if is_modular; then "$modular_units" start "$unit"; return; fi
   case $unit in
     *.mount) change_mount start; return ;;
     sanlock | wdmd) start_sanlock && return ;;
@@ -136,6 +137,7 @@ start() {
 }
 
 stop() {
+  if is_modular; then "$modular_units" stop "$unit"; return; fi
   case $unit in
     *.mount) change_mount stop; return ;;
     *.socket | virtxd-guests) rm -f "/run/$unit" && return ;;
@@ -146,15 +148,24 @@ stop() {
   start-stop-daemon --stop --quiet --oknodo --remove-pidfile --retry "${signal:-TERM}/30/KILL/5" --pidfile "/run/$unit.pid"
 }
 
+# On the modular stack, another script runs libvirt's units.
+modular_units=/usr/sbin/modular-units
+is_modular() {
+  [ -e "$modular_units" ] && case $unit in virtxd*) false ;; virt*) ;; *) false ;; esac
+}
+
+is_active() {
+  if is_modular; then "$modular_units" is-active "$unit"; return; fi
+  case $unit in
+    *.socket | virtxd-guests) [ -e "/run/$unit" ] ;;
+    *.mount) find_unit && mountpoint -q "$(setting Where)" ;;
+    *) start-stop-daemon --status --pidfile "/run/$unit.pid" ;;
+  esac
+}
+
 act() {
   case $action in
-    is-active)
-      case $unit in
-        *.socket | virtxd-guests) [ -e "/run/$unit" ] ;;
-        *.mount) find_unit && mountpoint -q "$(setting Where)" ;;
-        *) start-stop-daemon --status --pidfile "/run/$unit.pid" ;;
-      esac
-      ;;
+    is-active) is_active ;;
     is-enabled) [ -e "$wants/$unit" ] ;;
     enable)
       mkdir -p "$wants"
@@ -168,6 +179,7 @@ act() {
     start) start ;;
     stop) stop ;;
     restart) stop && start ;;
+    try-restart) if is_active; then stop && start; fi ;;
     *) echo "the lab's systemctl does not know $action" >&2 && exit 64 ;;
   esac
 }
@@ -178,7 +190,9 @@ case $action in
     # Not a command of systemctl: the lab starts what is enabled. Mounts and sockets come first, and serf before virtxd.
     action=start
     mkdir -p /run/systemd/system "$wants"
-    units="$(cd "$wants" && ls | grep -e '\.mount$' -e '\.socket$' || true) libvirtd $(cd "$wants" && ls | grep -v -e '\.mount$' -e '\.socket$' -e libvirtd || true)"
+    libvirt=libvirtd
+    [ ! -e "$modular_units" ] || { libvirt= && "$modular_units" boot; }
+    units="$(cd "$wants" && ls | grep -e '\.mount$' -e '\.socket$' || true) $libvirt $(cd "$wants" && ls | grep -v -e '\.mount$' -e '\.socket$' -e libvirtd || true)"
     ;;
 esac
 for unit in $units; do act; done

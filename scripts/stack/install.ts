@@ -6,9 +6,10 @@
 import { must } from "../command.ts";
 import { ensurePackages } from "../packages.ts";
 import { printedProgress } from "../progress.ts";
+import { reshapeAsRhel } from "./modular.ts";
 import { stackNamed } from "./stacks.ts";
 
-const { suite, backports } = stackNamed(Deno.args[0] ?? "");
+const { suite, backports, isModular } = stackNamed(Deno.args[0] ?? "");
 if (backports.length > 0) {
   const install = ["apt-get", "--yes", "--no-install-recommends", "--target-release", suite, "install"];
   await must([...install, ...backports], {
@@ -17,4 +18,5 @@ if (backports.length > 0) {
   });
 }
 await ensurePackages(printedProgress, ["git"]);
+if (isModular) await reshapeAsRhel(printedProgress);
 await must(["apt-get", "clean"]);

@@ -8,6 +8,7 @@ import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { must } from "../command.ts";
+import { QEMU } from "../lab/packaging.ts";
 
 /**
  * The scan reads one L2 table for each 512 MiB that has data. These limits make it last about two seconds.
@@ -100,7 +101,7 @@ async function withQemu<T>(cwd: string, task: (monitor: Monitor) => Promise<T>):
     args: [
       ...[
         String(TIMEOUT_SECONDS),
-        "qemu-system-x86_64",
+        QEMU,
         "-machine",
         "none",
         "-nodefaults",

@@ -15,6 +15,15 @@ const BUILD_TIMEOUT_MS = 60 * 60_000;
  */
 const FRESH_ROOT = ["setpriv", "--pdeathsig", "KILL", `${ROOT}/scripts/fresh_root.sh`];
 
+/** The modular stack's root is built again when one of these changes. */
+const MODULAR_RECIPE: readonly string[] = [
+  "stack/modular.ts",
+  "lab/modular_libvirt.sh",
+  "lab/modular_units.sh",
+  "lab/packaging.ts",
+  "lab/socket_activator.c",
+];
+
 /** The variables that a command in a root inherits. */
 const INHERITED = /^(VIRTX_.*|UPDATE_GOLDEN|NO_COLOR|NO_PROXY)$/i;
 
@@ -39,7 +48,10 @@ export function isOutdated(name: string, current: string): boolean {
 
 /** The name of the root that a stack has now. */
 export async function currentRootName(stack: Stack): Promise<string> {
-  return await rootName(stack, [...labPackages("VERSION_ID=12"), ...labPackages("")], Date.now());
+  const recipe = await Promise.all(
+    (stack.isModular ? MODULAR_RECIPE : []).map((path) => Deno.readTextFile(`${ROOT}/scripts/${path}`)),
+  );
+  return await rootName(stack, [...labPackages("VERSION_ID=12"), ...labPackages(""), ...recipe], Date.now());
 }
 
 /**

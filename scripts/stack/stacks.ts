@@ -11,6 +11,8 @@ export interface Stack {
   readonly backports: readonly string[];
   /** Whether the tests rely on its QEMU to lose writes during a mirror's first scan. */
   readonly losesWrites?: true;
+  /** Whether its libvirt and QEMU are reshaped as RHEL and SUSE package them. */
+  readonly isModular?: true;
 }
 
 /** The stacks beside plain Debian 12, on which all other tests run. */
@@ -24,6 +26,13 @@ export const STACKS: readonly Stack[] = [
   },
   { name: "trixie", title: "Debian 13", suite: "trixie", backports: [] },
   { name: "sid", title: "Debian unstable", suite: "sid", backports: [] },
+  {
+    name: "modular",
+    title: "Debian 13 in the shape of RHEL",
+    suite: "trixie",
+    backports: [],
+    isModular: true,
+  },
 ];
 
 /** @throws Error if there is no stack of this name */

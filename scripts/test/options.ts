@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseArgs } from "node:util";
 import { type Stack, stackNamed, STACKS } from "../stack/stacks.ts";
-import { STACK_TESTS } from "./stack_tests.ts";
+import { MODULAR_TESTS, STACK_TESTS } from "./stack_tests.ts";
 import type { Tier } from "./tiers.ts";
 
 export const USAGE = `Usage: deno task test [PATH…] [OPTION…]
 
   PATH          a file or directory below tests/. By default the quick unit tests and the main labs
   rest          the other unit and lab tests, and fresh if CI is set
-  stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on three other Debians
-  --stack NAME  only on this one: backports, trixie or sid
+  stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on four other Debians
+  --stack NAME  only on this one: backports, trixie, sid or modular
+  modular       the README's single host from the .rpm, on the stack of that name
   --release C   the labs run the executable of the commit C, to show that a test finds an old defect
   --quick       shortens the heavy long tests. The seed decides which of their cases run
   --no-build    uses the executable that the previous run has built
@@ -74,6 +75,9 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
   if (values.record && values.quick) {
     throw new Error("--record cannot be combined with --quick: the durations are those of full runs");
   }
+  if (stackNames.length === 0 && words.some((word) => /^(\.\/)?(tests\/)?modular\b/.test(word))) {
+    stackNames.push("modular");
+  }
   const isOnStacks = words.includes("stacks") || stackNames.length > 0;
   if (values.record && (isOnStacks || values.release !== undefined)) {
     throw new Error("--record measures this version on this machine: leave out stacks and --release");
@@ -82,7 +86,7 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
     throw new Error("stacks cannot be combined with --shard: divide the work with --stack");
   }
   const given = words.filter((word) => word !== "stacks");
-  const positionals = isOnStacks && given.length === 0 ? STACK_TESTS : given;
+  const positionals = isOnStacks && given.length === 0 ? [...STACK_TESTS, MODULAR_TESTS] : given;
   const stacks = stackNames.length > 0 ? [...new Set(stackNames)].map(stackNamed) : STACKS;
   const isRest = positionals.includes("rest");
   if (isRest && positionals.length > 1) throw new Error("rest cannot be combined with paths");

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { Stack } from "../stack/stacks.ts";
 import { testsOfChange } from "./changed.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Durations } from "./durations.ts";
@@ -7,7 +8,7 @@ import { BUILD, checkStep, type Part, stepsFor, testParts, typesStep } from "./p
 import { quickDurations, WALK_LENGTH } from "./rotation.ts";
 import { expectedSeconds } from "./schedule.ts";
 import { SHARD_CORES, SHARD_LIMIT_SECONDS, shardSeconds, shardsNeeded, shardsOf } from "./shards.ts";
-import { onStack, surveyStep } from "./stack_tests.ts";
+import { onStack, runsOn, surveyStep } from "./stack_tests.ts";
 import { tierOf } from "./tiers.ts";
 
 /** What is known before a run. */
@@ -59,14 +60,15 @@ export function planRun(options: Options, facts: Facts): Plan {
   }
   if (options.shard || shardSeconds(all, durations) > SHARD_LIMIT_SECONDS) notes.push(advice(all, durations));
   if (options.changed) files = testsOfChange(files, changed, dependencies);
-  const partsOn = (stack?: string) => {
-    const due = files.filter((file) => !options.resume || !facts.hasPassed(file, stack));
+  const filesOn = (stack?: Stack) => files.filter((file) => stack === undefined || runsOn(file, stack));
+  const partsOn = (stack?: Stack) => {
+    const due = filesOn(stack).filter((file) => !options.resume || !facts.hasPassed(file, stack?.name));
     return testParts(due, durations, runProgram, shareLabs);
   };
   const tests = options.stacks.length === 0
     ? partsOn()
-    : options.stacks.flatMap((stack) => partsOn(stack.name).map((part) => onStack(part, stack)));
-  const before = files.length * Math.max(1, options.stacks.length);
+    : options.stacks.flatMap((stack) => partsOn(stack).map((part) => onStack(part, stack)));
+  const before = options.stacks.length === 0 ? files.length : options.stacks.flatMap(filesOn).length;
   files = tests.flatMap((part) => part.files);
   if (options.resume) {
     notes.push(
@@ -90,7 +92,7 @@ export function planRun(options: Options, facts: Facts): Plan {
 function checksFor(options: Options, files: readonly string[], facts: Facts): readonly Part[] {
   if (options.tier === "rest" || options.quick) return []; // they follow the default tier, which has it
   const isSuite = options.paths.some((path) =>
-    /^tests\/(?!(arm64|kvm|san|selinux|soak|stock|zfs)$)[^/]+$/.test(path)
+    /^tests\/(?!(arm64|kvm|modular|san|selinux|soak|stock|zfs)$)[^/]+$/.test(path)
   );
   if (isSuite && !options.changed) {
     return (options.shard?.index ?? 1) === 1 ? [checkStep(facts.durations)] : [];

@@ -36,7 +36,7 @@ const WITH_OWN_LOOPBACK = ["unshare", "--net", "sh", "-c", 'ip link set lo up &&
  * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
  */
 const NEED_NO_NETWORK =
-  /^tests\/((unit|lab|soak)\b(?!\/(mixed_cluster|upgrade)_test)|long\/(.*\/)?(page|rbd)_)/;
+  /^tests\/((unit|lab|modular|soak)\b(?!\/(mixed_cluster|upgrade)_test)|long\/(.*\/)?(page|rbd)_)/;
 
 /** Runs a step as the calling user, or tests as root. Types are checked by a step. */
 export async function runPart(part: Part, options: RunOptions): Promise<PartRun> {

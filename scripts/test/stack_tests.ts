@@ -43,6 +43,13 @@ export const STACK_TESTS: readonly string[] = [
   "long/trimming_guest",
 ].map((name) => `tests/${name}_test.ts`);
 
+/** The tests that only the modular stack can run. */
+export const MODULAR_TESTS = "tests/modular";
+
+export function runsOn(file: string, stack: Stack): boolean {
+  return stack.isModular === true || !file.startsWith(`${MODULAR_TESTS}/`);
+}
+
 /** The step that builds a stack's root if it has to, and reports on its QEMU and libvirt. */
 export function surveyStep({ name: stack }: Stack, durations: Durations): Part {
   const survey = ["deno", "run", "--allow-all", "scripts/stack/survey.ts", stack];

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isRunning, type ProcessIdentity, startTime } from "../process_identity.ts";
 import type { LabHost } from "../host.ts";
+import { VM_DAEMON } from "../packaging.ts";
 import { until } from "../until.ts";
 
 /** What runs on a host: one of its services, or the QEMU of a guest, by UUID. */
@@ -32,7 +33,8 @@ export async function kill(host: LabHost, victim: Victim, signal: Deno.Signal = 
 
 /** The process, as the machine sees it. */
 async function find(host: LabHost, victim: Victim): Promise<ProcessIdentity> {
-  const file = typeof victim === "string" ? `/run/${victim}.pid` : `/run/libvirt/qemu/${victim.guest}.pid`; // libvirt names it by the domain's name, which is the UUID
+  const service = victim === "libvirtd" ? VM_DAEMON : victim;
+  const file = typeof service === "string" ? `/run/${service}.pid` : `/run/libvirt/qemu/${service.guest}.pid`; // libvirt names it by the domain's name, which is the UUID
   const inner = Number(await Deno.readTextFile(await host.path(file)));
   const pid = await (await host.realm()).machinePid(inner);
   const started = pid === undefined ? undefined : await startTime(pid);

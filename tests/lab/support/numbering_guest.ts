@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { DROP_STALE_CODE } from "../../../scripts/guest/boot_code.ts";
+import { QEMU } from "../../../scripts/lab/packaging.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import type { CliHost } from "./cli_host.ts";
 
@@ -183,7 +184,7 @@ export class NumberingGuest {
 
   async #useWrapper(): Promise<void> {
     const { cluster } = this.desk;
-    const script = `#!/bin/bash\nexec -a qemu-system-x86_64 /usr/bin/qemu-system-x86_64 "$@"\n`;
+    const script = `#!/bin/bash\nexec -a qemu-system-x86_64 ${QEMU} "$@"\n`;
     for (const n of cluster.numbers) {
       await cluster.host(n).exec(["sh", "-c", `[ -e ${WRAPPER} ] || install /dev/stdin ${WRAPPER}`], {
         stdin: script,

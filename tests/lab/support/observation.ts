@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { LabHost } from "../../../scripts/lab/host.ts";
+import { QEMU_PROCESS } from "../../../scripts/lab/packaging.ts";
 
 /**
  * The state of a lab, read from its sources: libvirt by virsh, QEMU from the process table, the registry from
@@ -130,7 +131,7 @@ async function readGuests(host: LabHost): Promise<string[]> {
     if (!/^\d+$/.test(name)) continue;
     const argv = (await Deno.readTextFile(`${proc}/${name}/cmdline`).catch(() => "")).split("\0");
     const uuid = argv[argv.indexOf("-uuid") + 1];
-    if (argv[0]?.includes("qemu-system") && uuid !== undefined) guests.push(uuid);
+    if (QEMU_PROCESS.test(argv[0] ?? "") && uuid !== undefined) guests.push(uuid);
   }
   return guests;
 }

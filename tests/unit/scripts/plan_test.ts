@@ -147,11 +147,12 @@ Deno.test("the test of fencing by Ceph has the machine to itself", () => {
 
 Deno.test("the stacks each run the same tests, after one build and a survey of their own", () => {
   const { parts, steps } = plan("stacks");
-  const stacks = ["backports", "trixie", "sid"];
+  const stacks = ["backports", "trixie", "sid", "modular"];
   assert.deepEqual(steps, ["build", "guests", ...stacks.map((stack) => `${stack}: survey`), "types"]);
   for (const stack of stacks) {
     const tests = parts.filter((part) => part.stack === stack && !part.command);
-    assert.deepEqual(tests.flatMap(({ files }) => files).sort(), STACK_TESTS.toSorted());
+    const own = stack === "modular" ? ["tests/modular/single_host_test.ts"] : [];
+    assert.deepEqual(tests.flatMap(({ files }) => files).sort(), [...STACK_TESTS, ...own].sort());
     for (const { needs } of tests) assert.deepEqual(needs, ["build", "guests", `${stack}: survey`]);
   }
 });
@@ -170,8 +171,10 @@ Deno.test("stacks and files can be selected, and each stack resumes by itself", 
     [
       "backports: tests/lab/drain_test.ts",
       "sid: tests/lab/drain_test.ts",
+      "modular: tests/lab/drain_test.ts",
     ],
   );
+  assert.deepEqual(tests("modular"), ["modular: tests/modular/single_host_test.ts"]);
 });
 
 Deno.test("wrong arguments are refused", () => {
