@@ -1,4 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { BlockedSigusr1 } from "../posix/blocked_signal.ts";
+import { Job, regularly, REST_BEAT_MS } from "../std/regularly.ts";
+
+/** It shares the beat of other periodic work. Waiting for the signal would take one of the few threads. */
+const POLL_MS = 1_000;
+
 /** The reactions to signals. */
 export interface SignalActions {
   /** The first SIGTERM or SIGINT. */
@@ -23,10 +29,17 @@ export function listenForSignals(actions: SignalActions): Disposable {
     ["SIGUSR1", () => actions.toggleDebug()],
     ["SIGHUP", () => {}],
   ];
-  for (const [signal, listener] of listeners) Deno.addSignalListener(signal, listener);
-  return {
-    [Symbol.dispose]() {
-      for (const [signal, listener] of listeners) Deno.removeSignalListener(signal, listener);
-    },
+  const held = new DisposableStack();
+  for (const [signal, listener] of listeners) {
+    Deno.addSignalListener(signal, listener);
+    held.defer(() => Deno.removeSignalListener(signal, listener));
+  }
+  // Where serve/no_debugger.ts has blocked SIGUSR1, its listener is never called.
+  const blocked = held.use(new BlockedSigusr1());
+  const poll = (): void => {
+    if (blocked.take()) actions.toggleDebug();
   };
+  held.use(regularly(POLL_MS, poll));
+  held.use(new Job(poll, { everyMs: REST_BEAT_MS, keepsPace: true }));
+  return held;
 }

@@ -33,6 +33,7 @@ export async function serve(args: readonly string[], version: string): Promise<E
         return printed === ExitCode.ok ? await checkStart(config.values) : printed;
       });
     case "serve":
+      (await import("./no_debugger.ts")).keepDebuggerClosed();
       return await withConfig(request.flags, async (config) => {
         (await import("./runtime.ts")).prepareRuntime();
         const { runDaemon } = await import("../daemon/run.ts");

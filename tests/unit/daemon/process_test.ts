@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { delay } from "../../../lib/std/delay.ts";
+import { must } from "../../../scripts/command.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { Notified } from "../../support/notified.ts";
@@ -139,6 +141,21 @@ Deno.test("SIGUSR1 switches the log level to debug; SIGHUP has no effect", async
   const response = await fetch(`${address}/healthz`);
   await response.body?.cancel();
   await daemon.line("request"); // which is logged at debug only
+});
+
+Deno.test("SIGUSR1 does not open the runtime's debugger", async () => {
+  await using root = await daemonStorage();
+  await using daemon = DaemonProcess.spawn(root);
+  await daemon.ready();
+  // The runtime only begins to listen for the signal half a second after its start.
+  await delay(1_000);
+  daemon.kill("SIGUSR1");
+  await daemon.line("log level changed");
+  await delay(500);
+  const sockets = await must(["ss", "-Hltnp"]);
+  const own = sockets.split("\n").filter((line) => line.includes(`pid=${daemon.pid},`));
+  assert.notDeepEqual(own, []);
+  assert.deepEqual(own.filter((line) => line.includes(":9229 ")), []);
 });
 
 Deno.test("when libvirt cannot be reached it says why and what to do, and exits with 69", async () => {
