@@ -218,13 +218,18 @@ export class BackupContents {
     path: string,
     read: (chain: readonly BackupFile[]) => Promise<T>,
   ): Promise<T> {
-    const { catalog } = this.#o;
     const chain = await this.#chainToRead(backup, path);
     const result = read(chain);
     await Promise.allSettled([result]);
-    const folded = await mapConcurrently(PARALLEL_READS, chain, (link) => catalog.wasFolded(link.backup));
-    if (!folded.includes(true)) return await result;
-    return await this.#readChain(await catalog.find(backup.vm, backup.name), path, read);
+    if (!await this.#wasFolded(chain)) return await result;
+    return await this.#readChain(await this.#o.catalog.find(backup.vm, backup.name), path, read);
+  }
+
+  async #wasFolded(chain: readonly BackupFile[]): Promise<boolean> {
+    const { catalog } = this.#o;
+    return (await mapConcurrently(PARALLEL_READS, chain, (link) => catalog.wasFolded(link.backup))).includes(
+      true,
+    );
   }
 
   /** BackupChains.chain with checked headers. Damage raises the alert. */
@@ -233,8 +238,13 @@ export class BackupContents {
       if (isConflict(error)) await this.#o.integrity.review(backup.vm, backup.pool);
       throw error;
     });
-    for (const link of chain) await this.#o.integrity.reader(link)(1, 0);
-    return chain;
+    try {
+      for (const link of chain) await this.#o.integrity.reader(link)(1, 0);
+      return chain;
+    } catch (error) {
+      if (!isConflict(error) || !await this.#wasFolded(chain)) throw error;
+      return await this.#chainToRead(await this.#o.catalog.find(backup.vm, backup.name), path);
+    }
   }
 }
 

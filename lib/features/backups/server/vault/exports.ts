@@ -7,6 +7,7 @@ import { inOrder, timeOf } from "../../../../model/storage/backup_order.ts";
 import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames.ts";
 import { endOf, isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
+import { isConflict } from "../../../../storage/backups/damage.ts";
 import { diskFile, foldedFile } from "../../../../storage/backups/layout.ts";
 import type { SourceBackup } from "../../model/vault.ts";
 import {
@@ -82,10 +83,40 @@ export class BackupExports implements SourceReader {
     };
   }
 
-  async describe(vm: string, key: SourceBackup): Promise<Description> {
-    const backup = await this.#find(vm, key);
+  describe(vm: string, key: SourceBackup): Promise<Description> {
+    return this.#using(vm, key, (backup) => this.#describe(backup));
+  }
+
+  extents(vm: string, request: ExtentsRequest): Promise<Extents> {
+    return this.#using(vm, request.backup, (backup) => this.#extents(backup, request));
+  }
+
+  read(vm: string, request: ReadRequest): Promise<Uint8Array<ArrayBuffer>> {
+    return this.#using(vm, request.backup, (backup) => this.#read(backup, request));
+  }
+
+  async state(vm: string, { backup: key, file }: StateRequest): Promise<Uint8Array<ArrayBuffer>> {
+    const content = await this.#using(vm, key, (backup) => this.#o.store.readState(backup, file));
+    if (content === undefined) throw new VirtxError("not_found", msg`it has no ${safe(file)}`);
+    return content;
+  }
+
+  /**
+   * A vault takes no hold, so retention may fold or delete what it reads, which looks like damage at first. A
+   * second attempt finds the new files, or that the backup is gone.
+   */
+  async #using<T>(vm: string, key: SourceBackup, use: (backup: StoredBackup) => Promise<T>): Promise<T> {
+    try {
+      return await use(await this.#find(vm, key));
+    } catch (error) {
+      if (!isConflict(error)) throw error;
+      return await use(await this.#find(vm, key));
+    }
+  }
+
+  async #describe(backup: StoredBackup): Promise<Description> {
     const [shown] = await this.#o.store.describe([backup]);
-    if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${key.name} has expired`);
+    if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${backup.name} has expired`);
     if (shown.flaw !== "") throw new VirtxError("conflict", shown.flaw);
     const { taken, consistency, vmdef, associations, disks, checksums, omittedFiles } = backup.manifest;
     const files = STATE_FILES.filter((file) => checksums ? checksums[file] : backup.files?.includes(file));
@@ -101,9 +132,8 @@ export class BackupExports implements SourceReader {
     };
   }
 
-  async extents(vm: string, { backup: key, disk, offset, since }: ExtentsRequest): Promise<Extents> {
+  async #extents(backup: StoredBackup, { disk, offset, since }: ExtentsRequest): Promise<Extents> {
     const { store } = this.#o;
-    const backup = await this.#find(vm, key);
     const { path, bytes } = diskOf(backup, disk);
     const window = { offset, length: Math.max(0, Math.min(WINDOW_BYTES, bytes - offset)) };
     // The vault has paired the disks by itself. Changes only apply to the very disk that they build on.
@@ -115,11 +145,10 @@ export class BackupExports implements SourceReader {
     return { incremental: !!base, items: await store.extents(backup, path, window, base?.backup.name) };
   }
 
-  async read(
-    vm: string,
-    { backup: key, disk, ranges, digests }: ReadRequest,
+  async #read(
+    backup: StoredBackup,
+    { disk, ranges, digests }: ReadRequest,
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const backup = await this.#find(vm, key);
     const { path, bytes } = diskOf(backup, disk);
     if (ranges.some((range) => endOf(range) > bytes)) {
       throw new VirtxError("invalid", msg`the disk has only ${bytes} bytes`);
@@ -134,12 +163,6 @@ export class BackupExports implements SourceReader {
     );
     data.buffer.transfer(0); // frees it without waiting for the collector
     return frames;
-  }
-
-  async state(vm: string, { backup, file }: StateRequest): Promise<Uint8Array<ArrayBuffer>> {
-    const content = await this.#o.store.readState(await this.#find(vm, backup), file);
-    if (content === undefined) throw new VirtxError("not_found", msg`it has no ${safe(file)}`);
-    return content;
   }
 
   async #list(): Promise<Listing> {

@@ -69,7 +69,8 @@ export async function vaultSite(
   const host = held.use(
     await VmHost.start(undefined, undefined, silentLogger, undefined, { clock: () => clocks.vault }),
   );
-  const sourceStore = await origin.storage().backups();
+  const sourceTree = origin.tree;
+  const sourceStore = await origin.storage({ tree: sourceTree }).backups();
   const store = await host.storage.backups();
   const backups = await host.vms.backupService.backups();
   const honest = new BackupExports({
@@ -129,7 +130,7 @@ export async function vaultSite(
   const expected = new Map<string, Uint8Array>();
   const moved = held.move();
   return {
-    ...{ host, sourceStore, store, backups, vaults, honest, hooks, clocks, vm, receipts },
+    ...{ host, sourceTree, sourceStore, store, backups, vaults, honest, hooks, clocks, vm, receipts },
     pass(ms: number): void {
       clocks.source += ms;
       clocks.vault += ms;
