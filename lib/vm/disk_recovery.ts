@@ -6,7 +6,8 @@ import type { DomainSummary } from "../domain_xml/mod.ts";
 import { readMark } from "../domain_xml/marks.ts";
 import { mayBeUnfinished } from "../domain_xml/copies/snapshots.ts";
 import type { HostMonitor } from "../host/monitor.ts";
-import { errorDetail, VirtxError } from "../model/error.ts";
+import { errorDetail } from "../model/error.ts";
+import { isTransient } from "./operations/collision.ts";
 import { inBackground } from "../std/background.ts";
 import type { VmWork } from "./changes/work.ts";
 import type { DesiredStates } from "./guest/desired_states.ts";
@@ -38,20 +39,6 @@ interface DiskRecoveryOptions {
 
 /** How long after a failure unfinished work is tried again. A merge may take long before it fails. */
 const RETRY_MS = 60_000;
-/**
- * These say nothing about the work: the VM is busy, or it or virtxd is in another state for now. A libvirt
- * that is away has a problem of its own.
- */
-const PASSING: readonly string[] = [
-  "libvirt_unavailable",
-  "cancelled",
-  "vm_busy",
-  "wrong_state",
-  "starting",
-  "shutting_down",
-  "no_such_vm",
-];
-
 /** Ends work on disks that a crash has interrupted, here or on the host that had the VM. */
 export class DiskRecovery {
   readonly #o: DiskRecoveryOptions;
@@ -134,7 +121,7 @@ export class DiskRecovery {
       if (this.#failed.delete(uuid)) health?.clear(`disks ${uuid}`);
     } catch (error) {
       if (isDefect(error)) throw error;
-      if (busyCause(error) || error instanceof VirtxError && PASSING.includes(error.code)) return;
+      if (busyCause(error) || isTransient(error)) return;
       this.#failed.set(uuid, performance.now());
       if (
         health?.report(`disks ${uuid}`, {

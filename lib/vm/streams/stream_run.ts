@@ -19,6 +19,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { VmWork } from "../changes/work.ts";
 import { endPause, whilePaused } from "../owed/pauses.ts";
 import type { VmHooks } from "../interfaces/hooks.ts";
+import { isTransient } from "../operations/collision.ts";
 import type { OperationControl, OperationProgress } from "../operations/operation_handle.ts";
 import { redefine } from "../ownership/redefine.ts";
 import { LayeredVm, type LayeredVmOptions } from "../snapshots/layered_vm.ts";
@@ -48,14 +49,6 @@ const OFF_GRACE_MS = 5_000;
 /** What is copied under the lock of a VM that is off. A start waits for it. */
 const BATCH_MIB = 128;
 const WITH_GUEST: readonly Runstate[] = [Runstate.running, Runstate.paused];
-/** The VM is busy, or has changed its state. A libvirt that is away has a problem of its own. */
-const PASSING: readonly string[] = [
-  "vm_busy",
-  "wrong_state",
-  "shutting_down",
-  "no_such_vm",
-  "libvirt_unavailable",
-];
 
 /**
  * Works on a VM's streams until it has none, and retries whatever fails. It takes the VM's lock
@@ -382,8 +375,7 @@ export class StreamRun {
     this.#signal.throwIfAborted();
     if (isDefect(error)) throw error;
     // A guest that ends or leaves causes a single failure.
-    const isPassing = error instanceof VirtxError && PASSING.includes(error.code);
-    if (!isPassing && ++this.#failures > 1) {
+    if (!isTransient(error) && ++this.#failures > 1) {
       const reason = errorDetail(error);
       this.#waitsFor = `another attempt (${String(reason)})`;
       if (
