@@ -12,13 +12,15 @@ export type StepAnswers = ReadonlyMap<string, PoolFindings | string>;
 export interface CheckedHosts {
   /** The names of all hosts, by their UUIDs. */
   readonly names: ReadonlyMap<string, string>;
+  /** Whether the pool may be a local one, which only some hosts have, and each for itself. */
+  readonly mayBeLocal?: boolean;
   /** Has these hosts carry out a step. */
   ask(hosts: readonly string[], step: PoolStep): Promise<StepAnswers>;
 }
 
 /** What a check has found. */
 export interface CheckOutcome {
-  /** Of all hosts, by name. */
+  /** Of all hosts, by name. A local pool has none of the hosts that have never had it. */
   readonly verdicts: readonly HostVerdict[];
   /** What is proved. A host that is down or has timed out proves nothing, whatever its verdict is. */
   readonly failures: readonly HostFailure[];
@@ -64,7 +66,7 @@ export async function checkPool(
   } finally {
     ended = await hosts.ask(answering, { step: "end", path, check });
   }
-  return outcomeOf(path, hosts.names, { written, compared, ended }, isBackupsOnly);
+  return outcomeOf(path, hosts, { written, compared, ended }, isBackupsOnly);
 }
 
 function findingsOf(answers: StepAnswers, host: string): PoolFindings | undefined {
@@ -74,7 +76,7 @@ function findingsOf(answers: StepAnswers, host: string): PoolFindings | undefine
 
 function outcomeOf(
   path: string,
-  names: CheckedHosts["names"],
+  { names, mayBeLocal }: CheckedHosts,
   { written, compared, ended }: Readonly<Record<"written" | "compared" | "ended", StepAnswers>>,
   isBackupsOnly: boolean,
 ): CheckOutcome {
@@ -85,7 +87,11 @@ function outcomeOf(
       ? []
       : [{ ...second, host, name, token }];
   });
-  const apart = otherStorage(path, witnesses);
+  const isShared = byName.some(([host]) => findingsOf(written, host)?.shared) ||
+    witnesses.some(({ tried }) => tried.length > 0);
+  const isLocal = mayBeLocal === true && !isShared;
+  const concerned = byName.filter(([host]) => !isLocal || !findingsOf(written, host)?.absent);
+  const apart = otherStorage(path, isLocal ? [] : witnesses);
   const unlocked = unseenLocks(path, isBackupsOnly ? [] : witnesses);
   const clients = Map.groupBy(byName, ([host]) => findingsOf(written, host)?.client);
   // A host that was killed during the check has dropped its lock, so missing that lock proves nothing.
@@ -95,7 +101,7 @@ function outcomeOf(
   };
   const ts = Date.now();
   const failures: HostFailure[] = [];
-  const verdicts = byName.map(([host, name]): HostVerdict => {
+  const verdicts = concerned.map(([host, name]): HostVerdict => {
     const answers = [written.get(host), compared.get(host)];
     const silence = answers.filter((answer) => typeof answer === "string");
     const { latency, client, warnings = [] } = findingsOf(written, host) ?? {};
@@ -131,8 +137,6 @@ function outcomeOf(
     const mounted = findingsOf(written, host)?.filesystem;
     return mounted === undefined ? [] : [[host, mounted] as const];
   }));
-  const isShared = byName.some(([host]) => findingsOf(written, host)?.shared) ||
-    witnesses.some(({ tried }) => tried.length > 0);
   return { verdicts, failures, fileSystems, isShared };
 }
 

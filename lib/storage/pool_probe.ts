@@ -120,7 +120,8 @@ export class PoolProbe implements Disposable {
   async #write(path: string, check: string, needsLock: boolean): Promise<Partial<PoolFindings>> {
     const pool = await this.#o.watch.lookAt(path);
     if (pool === undefined || pool.fault?.health === "not_mounted") {
-      return { problems: [`no file system is mounted at ${path}`], conclusive: true };
+      const problems = [`no file system is mounted at ${path}`];
+      return { problems, conclusive: true, ...pool === undefined && { absent: true } };
     }
     if (pool.fault?.health === "silent") return { problems: [pool.fault.reason] };
     const mounted = { filesystem: await this.#o.pools.identity(path), shared: pool.kind !== "local" };

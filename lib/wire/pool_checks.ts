@@ -51,6 +51,9 @@ export const PoolFindingsSchema = z.object({
   filesystem: z.object({ id: Uuid.optional(), source: text("Its type, and what is mounted") }).optional()
     .openapi({ description: "What the host has mounted there" }),
   shared: z.boolean().optional().openapi({ description: "Whether that is of a type for several hosts" }),
+  absent: z.boolean().optional().openapi({
+    description: "Whether the host neither has nor expects the pool",
+  }),
   expired: z.boolean().optional().openapi({ description: "Whether it had given up its lock before the end" }),
   client: text("See PoolOnHost").optional(),
   token: Uuid.optional().openapi({ description: "Names the file that it has written and locked" }),
@@ -81,5 +84,7 @@ export type HostVerdict = z.output<typeof HostVerdictSchema>;
 export const PoolCheckSchema = z.object({
   uuid: Uuid,
   path: text("Where it is mounted"),
-  hosts: z.array(HostVerdictSchema).openapi({ description: "All hosts, by name" }),
+  hosts: z.array(HostVerdictSchema).openapi({
+    description: "All hosts, by name. For a local pool, those that have it",
+  }),
 }).openapi("PoolCheck");

@@ -26,6 +26,7 @@ const CHECK = `/storage/${poolId(FAST)}/check`;
 class Host implements Disposable {
   /** The options with which it has the pool mounted, or undefined if it has not. */
   options: string | undefined = "rw,vers=4.2,hard";
+  type = "nfs4";
   vms: readonly string[] = [];
   readonly files: LocalFiles;
   readonly pools: Pools;
@@ -39,7 +40,7 @@ class Host implements Disposable {
         `36 21 0:50 / ${root} rw - nfs4 nas:/vms rw,vers=4.2,hard\n` +
         (this.options === undefined
           ? ""
-          : `37 36 0:51 / ${root}/ds/fast rw - nfs4 nas:/fast ${this.options}\n`),
+          : `37 36 0:51 / ${root}/ds/fast rw - ${this.type} nas:/fast ${this.options}\n`),
       findKernelFile: (path: string) => path.endsWith("/hostname") ? this.name : undefined,
     };
     this.files = new LocalFiles(libc);
@@ -414,4 +415,19 @@ Deno.test("a check that passes does not erase a failure that was found after it 
   };
   assert.deepEqual(await s.verdicts(), ["ok", "ok"]);
   await assert.rejects(s.host(0).pools.requireSharedLocks(DISK), REFUSED);
+});
+
+Deno.test("a local pool passes its check, though other hosts lack it or have their own", async () => {
+  await using s = await scene("one", "two", "three");
+  for (const at of [0, 1]) s.host(at).type = "ext4";
+  s.host(2).options = undefined;
+  s.host(2).watch.forget(FAST);
+  await Promise.all([0, 1, 2].map((at) => s.host(at).watch.lookAt(FAST)));
+  assert.deepEqual(await s.verdicts(), ["ok", "ok"]);
+  // Adding it would make all hosts expect one and the same file system.
+  assert.equal((await s.call("POST", "/storage", { path: FAST })).status, 422);
+
+  s.host(1).options = undefined;
+  await s.host(1).watch.lookAt(FAST);
+  assert.deepEqual(await s.verdicts(), ["ok", `failed: no file system is mounted at ${FAST}`]);
 });

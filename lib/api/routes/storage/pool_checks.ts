@@ -96,11 +96,14 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
     const list = await collect(o, exchange),
-      { pool: { path, backups_only: isBackupsOnly = false } } = find(list, uuid, "check");
+      { pool: { path, kind, backups_only: isBackupsOnly = false } } = find(list, uuid, "check");
+    const hosts = { ...hostsOf(o), mayBeLocal: kind === "local" && path !== SHARED_ROOT };
     return respondJson(200, {
       uuid,
       path,
-      hosts: inNetworkPool(path) ? networkVerdicts(o, list, path) : await check(o, path, isBackupsOnly),
+      hosts: inNetworkPool(path)
+        ? networkVerdicts(o, list, path)
+        : await check(o, path, isBackupsOnly, {}, hosts),
     });
   });
 
@@ -140,13 +143,14 @@ async function check(
   path: string,
   isBackupsOnly: boolean,
   { isDryRun }: Mode = {},
+  hosts: CheckedHosts = hostsOf(o),
 ): Promise<readonly HostVerdict[]> {
   if (isDryRun) {
     const { checkPool } = await import("../../../storage/pool_check.ts");
-    return (await checkPool(path, hostsOf(o), isBackupsOnly)).verdicts;
+    return (await checkPool(path, hosts, isBackupsOnly)).verdicts;
   }
   const { checkAndRemember } = await import("../../../storage/check_memory.ts");
-  return await checkAndRemember(path, hostsOf(o), o.failedChecks, isBackupsOnly);
+  return await checkAndRemember(path, hosts, o.failedChecks, isBackupsOnly);
 }
 
 /** Checks a pool that is to be added. @throws VirtxError conflict: that has failed on a host */
