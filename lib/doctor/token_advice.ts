@@ -5,6 +5,7 @@ import { ifKnown } from "../client/optional.ts";
 import { matchesPattern } from "../model/access/vm_scope.ts";
 import { IMAGES_ROOT, SEEDS_ROOT } from "../model/paths.ts";
 import { isImportedFile } from "../model/storage/ova.ts";
+import { versionNumber } from "../model/version_number.ts";
 import type { Files } from "../posix/files.ts";
 import type { Problem } from "../setup/problems.ts";
 import { listed } from "../std/listed.ts";
@@ -26,6 +27,8 @@ export interface ScopedUsers {
   readonly offers: readonly string[];
   /** The names of all VMs. Their directories are not searched. */
   readonly vms: readonly string[];
+  /** Whether a host still runs a version before 0.3.0, in which a scope needs no offer. */
+  readonly isUpgradeFrom02: boolean;
 }
 
 /** Undefined if there are none. It also works with a daemon that is not upgraded yet. */
@@ -46,13 +49,18 @@ export async function scopedUsers(cluster: Cluster, now: number): Promise<Scoped
   const ungranted = operators(({ scope }) => scope?.private && !scope.networks);
   const withAnyFirewall = operators(({ scope }) => scope?.private && !grantedFirewalls(scope));
   if (names.length === 0) return undefined;
-  const [defaults, vms] = await Promise.all([ifKnown(cluster.call("GET /defaults")), cluster.vms()]);
+  const [defaults, vms, hosts] = await Promise.all([
+    ifKnown(cluster.call("GET /defaults")),
+    cluster.vms(),
+    cluster.hosts(),
+  ]);
   return {
     names,
     ungranted,
     withAnyFirewall,
     offers: defaults?.offers ?? [],
     vms: vms.map(({ name }) => name),
+    isUpgradeFrom02: hosts.some(({ version }) => versionNumber(version) < versionNumber("0.3")),
   };
 }
 
@@ -73,7 +81,7 @@ export function grantAdvice({ ungranted, withAnyFirewall }: ScopedUsers): readon
 
 /** Names the scoped tokens that could attach any ISO in 0.2, and now need an offer. */
 export async function tokenAdvice(
-  { names, offers, vms }: Pick<ScopedUsers, "names" | "offers" | "vms">,
+  { names, offers, vms, isUpgradeFrom02 }: Omit<ScopedUsers, "ungranted" | "withAnyFirewall">,
   files: Pick<Files, "names" | "directories">,
 ): Promise<readonly Problem[]> {
   const lost = (await findIsos(files, vms))
@@ -86,9 +94,14 @@ export async function tokenAdvice(
   const offered = patterns.size > PATTERNS_MAX ? [`${IMAGES_ROOT}/*.iso`] : [...patterns];
   const quoted = offered.map((pattern) => `'${pattern.replaceAll("'", "'\\''")}'`).join(" ");
   const more = lost.length > 1 ? ` and ${lost.length - 1} more` : "";
+  const what = `${listed(names)} cannot attach the ISO ${lost[0]}${more}`;
+  const offer = `virtx storage offer ${quoted}`;
+  if (!isUpgradeFrom02) {
+    return [{ what: `${what}: a scope needs an offer`, todo: `if they need it: ${offer}` }];
+  }
   return [{
-    what: `${listed(names)} cannot attach the ISO ${lost[0]}${more}: since 0.3.0, a scope needs an offer`,
-    todo: `if they need them, run this on an upgraded host: virtx storage offer ${quoted}; ` +
+    what: `${what}: since 0.3.0, a scope needs an offer`,
+    todo: `if they need them, run this on an upgraded host: ${offer}; ` +
       'or set compat = "0.2" in virtxd.toml as you upgrade each host',
   }];
 }

@@ -19,8 +19,9 @@ Deno.test("doctor names the ISOs that scoped tokens lose, until they are offered
     await Deno.writeTextFile(path, "");
   }
   const { files } = shared.tree;
+  let isUpgradeFrom02 = true;
   const advice = (...offers: string[]) =>
-    tokenAdvice({ names: ['token "ci"', 'SSO group "dev"'], offers, vms: ["web"] }, {
+    tokenAdvice({ names: ['token "ci"', 'SSO group "dev"'], offers, vms: ["web"], isUpgradeFrom02 }, {
       names: (path) => files.names(shared.at(path)),
       directories: (path) => files.directories(shared.at(path)),
     });
@@ -35,4 +36,9 @@ Deno.test("doctor names the ISOs that scoped tokens lose, until they are offered
   );
   assert.match((await advice("/vms/ds/debian.iso"))[0]?.what ?? "", /win.iso:/);
   assert.deepEqual(await advice("/vms/ds/debian.iso", "/vms/ds/nas/media/*.iso"), []);
+
+  isUpgradeFrom02 = false;
+  const [later] = await advice();
+  assert.match(later?.todo ?? "", /storage offer/);
+  assert.doesNotMatch(`${later?.what} ${later?.todo}`, /compat|upgrade|0\.3/);
 });
