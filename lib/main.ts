@@ -48,6 +48,11 @@ export async function main(args: readonly string[], version: string): Promise<nu
     const { recoverCommand } = await import("./recovery/command.ts");
     return await recoverCommand(rest);
   }
+  if (command === "uninstall") {
+    const { uninstallCommand } = await import("./setup/uninstall/command.ts");
+    const { DEPENDENCIES } = await import("./features/uninstall.ts");
+    return await uninstallCommand(rest, DEPENDENCIES);
+  }
   if (command === "doctor") {
     const { doctor } = await import("./doctor/doctor.ts");
     return await doctor(rest, version);

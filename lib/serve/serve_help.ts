@@ -16,7 +16,10 @@ export function serveHelp(): string {
       "virtxd manages the virtual machines of this host through libvirt, and serves a REST API for the whole cluster.",
     ),
     "Usage: virtxd [serve] [options]\n",
-    section("A single host", [["virtxd install", "Make virtxd a service of this host, without a cluster."]]),
+    section("A single host", [
+      ["virtxd install", "Make virtxd a service of this host, without a cluster."],
+      ["virtxd uninstall", "Return any host to plain libvirt, or prepare it for a downgrade."],
+    ]),
     section("Secure clusters", [
       ["virtxd init", "Create a cluster with this host: keys, Serf, configuration and service."],
       ["virtxd join <token> <address>", "Add this host. virtx host invite prints the whole command."],

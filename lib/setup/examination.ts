@@ -242,7 +242,7 @@ async function firstOf(paths: readonly string[]): Promise<string | undefined> {
 }
 
 /** @throws VirtxError unavailable */
-async function askLibvirt(uri: string): Promise<LibvirtHost> {
+export async function askLibvirt(uri: string): Promise<LibvirtHost> {
   await using hypervisor = await Hypervisor.open({ uri, log: silentLogger, queryTimeoutMs: LIBVIRT_MS });
   const [capabilities, name] = await Promise.all([hypervisor.capabilities(), hypervisor.hostname()]);
   const { uuid } = parseCapabilities(capabilities).host;

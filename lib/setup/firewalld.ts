@@ -36,6 +36,16 @@ export async function openFirewalld(
   await add(tools, zone, port, [`--zone=${zone}`, `--query-${port}`]);
 }
 
+/** Takes our bridges out of their zone. The web UI's port stays open, since others may use it by now. */
+export async function closeFirewalld({ systemd, report }: SetupTools): Promise<void> {
+  if (!await systemd?.isActive("firewalld")) return;
+  for (const configuration of CONFIGURATIONS) {
+    const zone = await zoneOf(BRIDGES, ...configuration);
+    if (zone) await firewallCmd(...configuration, `--zone=${zone}`, `--remove-interface=${BRIDGES}`);
+  }
+  report.step("closed", "firewalld", `interface ${BRIDGES}`);
+}
+
 /** @param query succeeds if there is nothing to do */
 async function add(
   { report, undoLast }: SetupTools,

@@ -3,48 +3,28 @@ import { nameList } from "../cli/output/human.ts";
 import { Cluster } from "../client/cluster.ts";
 import { DEFAULT_ENDPOINTS } from "../client/endpoint.ts";
 import { Server } from "../client/server.ts";
-import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { HostState } from "../model/enums.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
-import { AGENT_SERVICE } from "../model/network_agent.ts";
 import { AuthorityFile } from "../pki/authority_file.ts";
 import { NO_HOLDER } from "../pki/ca_state.ts";
 import { LibvirtFiles } from "../pki/libvirt_files.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
-import { PRIVATE, READABLE } from "./changed_files.ts";
-import { withoutOurLines } from "./daemon_settings.ts";
+import { PRIVATE } from "./changed_files.ts";
 import { requireRoot } from "./examination.ts";
-import { GUESTS_SERVICE, removeGuestsUnit } from "./guests_unit.ts";
+import { closeCluster, removeFiles, stopVirtxd } from "./host_removal.ts";
 import { removeLeases } from "./lease_setup.ts";
-import { servingDaemon } from "./libvirt_setup.ts";
-import { GROUP_FILE, LEAVING } from "./membership.ts";
+import { LEAVING } from "./membership.ts";
 import { PKI_DIRECTORY, readCredentials } from "./own_credentials.ts";
 import { wasUndone } from "./joint_change.ts";
-import { NETWORK_UNIT_PATH } from "./network_unit.ts";
 import type { Report } from "./report.ts";
-import { SERF_UNIT_PATH } from "./serf_unit.ts";
-import { isOurUnit, isSingleHost, UNIT_PATH } from "./service_unit.ts";
-import { allOrNothing, type SetupTools } from "./setup_tools.ts";
-import { STATE_DIRECTORY } from "../model/paths.ts";
+import { isSingleHost } from "./service_unit.ts";
+import { allOrNothing } from "./setup_tools.ts";
 import { msg } from "../model/message.ts";
 import type { Credentials } from "../pki/credentials.ts";
 import { releaseStorage } from "./cluster_mark.ts";
 
 /** How long the cluster may take to answer. */
 const TIMEOUT_MS = 60_000;
-
-/** What belongs to the membership, beside the credentials and the files of libvirt. The audit trail stays. */
-const OURS = [
-  "access.json",
-  "sessions.json",
-  "objects.json",
-  "notifications.json",
-  "token-use.json",
-  "storage.json",
-  "seen-definitions.json",
-  "seen-journal.json",
-]
-  .map((name) => `${STATE_DIRECTORY}/${name}`);
 
 /**
  * `virtxd leave`: takes this host out of its cluster for good. The others forget it and refuse its
@@ -70,7 +50,8 @@ export async function leave(report: Report): Promise<void> {
       await tools.files.write(LEAVING, "", PRIVATE);
     }
     await tools.fault(LEAVING);
-    await stopServices(tools);
+    await stopVirtxd(tools);
+    await closeCluster(tools);
     await removeLeases(tools);
     await removeFiles(tools, await new LibvirtFiles().paths());
     return tools.systemd !== undefined;
@@ -98,7 +79,7 @@ async function giveUpOwnCa(report: Report, credentials: Credentials, isResumed: 
   }
   await allOrNothing(report, async (tools) => {
     await tools.files.write(LEAVING, "", PRIVATE);
-    await stopEach(tools, ["virtxd"]);
+    await stopVirtxd(tools);
     await removeFiles(tools);
     await releaseStorage(credentials.cluster);
   });
@@ -150,46 +131,4 @@ async function askVirtxd(ask: (cluster: Cluster) => Promise<unknown>): Promise<v
     const what = `virtxd must be running: ${errorMessage(error)}`;
     throw new VirtxError("unavailable", `${what}. If it cannot, run virtx host remove on another host`);
   }
-}
-
-/** Stops these services, and those that virtxd has started. */
-async function stopEach({ systemd, report, fault }: SetupTools, services: readonly string[]): Promise<void> {
-  if (systemd === undefined) return;
-  const agent = await systemd.isEnabled(AGENT_SERVICE) ? [AGENT_SERVICE] : [];
-  for (const service of [...services, ...agent]) {
-    await systemd.stop(service);
-    report.step("stopped", service);
-    await fault(service);
-  }
-  // Its guests keep running, and an undo starts it with virtxd.
-  await systemd.pause(GUESTS_SERVICE);
-}
-
-async function stopServices(tools: SetupTools): Promise<void> {
-  const { systemd, report } = tools;
-  if (systemd === undefined) return;
-  await stopEach(tools, ["virtxd", "serf"]);
-  const libvirt = await servingDaemon(systemd);
-  await systemd.startWithoutSocket(libvirt, `${libvirt}-tls.socket`);
-  report.step("closed", libvirt, "to other hosts");
-}
-
-async function removeFiles(tools: SetupTools, ofLibvirt: readonly string[] = []): Promise<void> {
-  const { files, report, fault } = tools;
-  await removeGuestsUnit(tools);
-  for (const path of [UNIT_PATH, SERF_UNIT_PATH, NETWORK_UNIT_PATH]) {
-    const unit = await readIfAny(path);
-    if (unit !== undefined && isOurUnit(unit)) await files.remove(path);
-  }
-  const settings = await readIfAny(DEFAULT_CONFIG_PATH);
-  const rest = settings === undefined ? undefined : withoutOurLines(settings);
-  if (rest === "") await files.remove(DEFAULT_CONFIG_PATH);
-  else if (rest !== undefined) await files.write(DEFAULT_CONFIG_PATH, rest, READABLE);
-  for (const path of [...ofLibvirt, ...OURS, GROUP_FILE, "/etc/serf/virtxd.json"]) {
-    await files.remove(path);
-  }
-  for (const directory of [PKI_DIRECTORY, `${STATE_DIRECTORY}/serf`]) await files.removeAll(directory);
-  await files.remove(LEAVING);
-  report.step("removed", PKI_DIRECTORY, "the certificates and keys of the cluster");
-  await fault(PKI_DIRECTORY);
 }

@@ -28,6 +28,11 @@ export async function isInLockspace(): Promise<boolean> {
   return await prints("^s ", "client", "gets");
 }
 
+/** Whether a guest has a lease in the cluster's lockspace. */
+export async function holdsLeases(): Promise<boolean> {
+  return await prints(`^r ${LOCKSPACE}:`, "client", "status");
+}
+
 /** Whether the daemon, with the rights that it has, can open the cluster's lockspace for writing. */
 export async function canOpenLockspace(): Promise<boolean> {
   return await succeeds(`${SANLOCK} client read -s "$1"`, `${LOCKSPACE}:1:${LOCKSPACE_PATH}:0`);

@@ -31,7 +31,7 @@ export async function allOrNothing<T>(report: Report, task: (tools: SetupTools) 
   if (!await lock.tryLock(true)) {
     throw new VirtxError(
       "conflict",
-      "Another virtxd init, join, leave or install is running on this host: wait for it to finish",
+      "Another virtxd init, join, leave, install or uninstall is running on this host: wait for it to finish",
     );
   }
   using files = new ChangedFiles();

@@ -21,6 +21,7 @@ export const STRUCTURAL_TESTS: readonly string[] = [
   "page/parity",
   "releases",
   "scripts/reference",
+  "setup/uninstall",
   "wire/failure_kinds",
 ].map((name) => `tests/unit/${name}_test.ts`);
 

@@ -52,6 +52,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "features/replication/server/target/store.ts": [1, "files that no point of the replica needs"],
   "features/networks/server/agent/agent.ts": [1, "its own socket"],
   "features/networks/server/agent/data_plane.ts": [1, "its own input for ip"],
+  "features/networks/server/agent/removal.ts": [1, "the agent's plan"],
   "features/networks/server/agent/tables.ts": [1, "its own input for nft"],
   "features/networks/server/agent/dnsmasq.ts": [3, "its own input for dnsmasq"],
   "features/opentofu/cli/install.ts": [1, "its own script"],

@@ -7,6 +7,7 @@ import { parseDoctorArguments } from "../../lib/doctor/doctor.ts";
 import { CANCELLABLE } from "../../lib/model/operation.ts";
 import { parseServeArguments } from "../../lib/serve/serve_arguments.ts";
 import { parseSetupArguments, type SetupCommand } from "../../lib/setup/setup_arguments.ts";
+import { parseUninstallArguments } from "../../lib/setup/uninstall/arguments.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { MANUAL, prose, readPages, shellBlocks } from "../support/manual.ts";
 import { CATALOGUE } from "../support/cli_catalogue.ts";
@@ -69,6 +70,8 @@ function usageErrors([program, ...args]: readonly string[]): string[] {
     ? parseSetupArguments(setup, rest)
     : first === "doctor"
     ? parseDoctorArguments(rest)
+    : first === "uninstall"
+    ? parseUninstallArguments(rest)
     : parseServeArguments(args);
   if (request.kind !== "mistake") return [];
   const messages = "messages" in request ? request.messages : [request.message];

@@ -8,6 +8,7 @@ import { engineDefectsPage } from "../../../scripts/reference/engine_defects.ts"
 import { errorsPage } from "../../../scripts/reference/errors.ts";
 import { metricsPage } from "../../../scripts/reference/metrics.ts";
 import { problemsPage } from "../../../scripts/reference/problems.ts";
+import { uninstallPage } from "../../../scripts/reference/uninstall.ts";
 import { vmDefinitionPage } from "../../../scripts/reference/vm_definition.ts";
 import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { refusalsPage } from "../../lab/support/matrix/refusals.ts";
@@ -27,6 +28,7 @@ Deno.test("the generated reference pages are current", async () => {
     errors: errorsPage(),
     "engine-defects": engineDefectsPage(),
     refusals: refusalsPage(),
+    uninstall: uninstallPage(),
     "work-queue": workQueuePage(),
     metrics: metricsPage(await (await fetch(`${address}/metrics`)).text()),
     "vm-definition": vmDefinitionPage(await (await fetch(`${address}/openapi.json`)).json()),

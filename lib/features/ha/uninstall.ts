@@ -1,0 +1,23 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import type { Dependency, Finder } from "../../setup/uninstall/dependency.ts";
+
+const protectedVms: Finder = async (host) =>
+  host.ownVms((await host.get("GET /ha")).vms.map(({ uuid }) => uuid));
+
+export const HA_DEPENDENCIES: readonly Dependency[] = [
+  {
+    matters: "libvirt",
+    kind: "obstacle",
+    what: "VMs with HA",
+    effect: "Other hosts would take this one for failed, fence it, and start a second copy.",
+    todo: "Run `virtx ha disable`.",
+    find: protectedVms,
+  },
+  {
+    matters: "0.1.0",
+    kind: "warning",
+    what: "The tag for HA",
+    effect: "Other hosts still count on this one for failover.",
+    todo: "After the downgrade, run `serf tags -delete ha`.",
+  },
+];
