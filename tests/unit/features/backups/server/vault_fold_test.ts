@@ -4,7 +4,7 @@ import { DAY_MS, range, vaultSite } from "./vault_site.ts";
 
 type Site = Awaited<ReturnType<typeof vaultSite>>;
 
-/** Pulls, and does something at the source just before its nth read of a disk. Returns whether it got there. */
+/** Pulls, and interrupts the source just before its nth read of a disk. Returns whether it got there. */
 async function pullInterrupted(site: Site, nth: number, interruption: () => Promise<void>): Promise<boolean> {
   const { files } = site.sourceTree;
   const { readStart } = files;
