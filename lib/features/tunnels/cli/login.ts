@@ -21,6 +21,8 @@ import { shellWord, windowsWord } from "./arguments.ts";
 /** Nothing that a server says may become an option of ssh. */
 const ADDRESS = /^[0-9a-f.:]+$/;
 
+const CONNECT_S = 15;
+
 interface Route {
   readonly address: string;
   /** For both ssh and scp. */
@@ -78,6 +80,10 @@ export async function loginTo(
       // A guest may tell the address of another machine. That one does not have its key.
       `-oHostKeyAlias=virtx-${uuid}`,
       ...identity === undefined ? [] : ["-i", identity],
+      // A tunnel has a limit of its own. Without one, ssh waits over two minutes for a guest that is silent.
+      ...options.some((option) => option.startsWith("-oProxyCommand"))
+        ? []
+        : [`-oConnectTimeout=${CONNECT_S}`],
       ...options,
     ],
   };
