@@ -8,7 +8,13 @@ export const JOB: Argument = { name: "name", summary: "The name of the job", kin
 export const COVERAGE_FLAGS: readonly Flag[] = [
   { name: "vm", value: "<vm>", kind: "vm", repeat: true, summary: "Only these VMs" },
   { name: "all", summary: "All VMs" },
-  { name: "selector", value: "<filters>", repeat: true, summary: "The VMs that match, such as env=prod" },
+  {
+    name: "selector",
+    short: "l",
+    value: "<filters>",
+    repeat: true,
+    summary: "The VMs that match, such as env=prod",
+  },
   { name: "exclude", value: "<vm>", kind: "vm", repeat: true, summary: "Leave these VMs out; or none" },
   { name: "schedule", value: "<when>", summary: '02:30, "mon-fri 21:00", or five cron fields' },
 ];

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Resolves the parts of disk flags that only have a meaning for an existing VM. */
 import { disksCalled } from "../../model/definition/disk_names.ts";
+import { fileName } from "../../model/definition/new_paths.ts";
+import { shellWord } from "../../model/operand.ts";
 import type { Issues } from "../../model/rules.ts";
 import type { Disk } from "../../model/vm.ts";
 import { parseSize } from "../output/units.ts";
@@ -29,6 +31,16 @@ export function existingDiskPairs(disks: readonly Disk[]): typeof diskPairs {
     const [first = ""] = text.split(PAIR_SEPARATOR);
     const isName = !first.includes("=") && "problem" in parseSize(first);
     const path = isName ? pathOfDisk(first, disks) : first;
+    const files = disks.map((disk) => disk.label ?? fileName(disk.path)).filter(Boolean);
+    const meant = files.find((name) => name.startsWith(first)) ?? files[0];
+    if (meant && isName && path === first && /^[a-z][\w.-]*$/i.test(first)) {
+      const example = shellWord(meant + text.slice(first.length));
+      issues.add(
+        flag,
+        `names ${JSON.stringify(first)}, which is no disk of the VM; write it like ${example}`,
+      );
+      return { path: pathOfDisk(meant, disks) };
+    }
     const start = path === first ? first : `path=${path.replaceAll(",", ",,")}`;
     return withAbsoluteSize(diskPairs(issues, flag, start + text.slice(first.length)), disks, issues, flag);
   };

@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { START_FIELDS } from "../../model/definition/start_order.ts";
+import { BACKUP_FIELDS } from "../../model/storage/backup.ts";
 import type { Issues } from "../../model/rules.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { type Enumeration, valueOf, wordsOf } from "../../model/words.ts";
@@ -118,6 +120,17 @@ export class Field {
 /** The keys of a table, each with its other spellings. */
 export type Spellings<K extends string> = Readonly<Record<K, readonly string[]>>;
 
+/** Flags that users try as keys of a VM's file, each with an example of its custom field. */
+const AS_CUSTOM_FIELDS: ReadonlyMap<string, string> = new Map([
+  ["tags", "env: prod"],
+  ["tag", "env: prod"],
+  ["autostart", `${START_FIELDS.autostart}: "yes"`],
+  ["start_order", `${START_FIELDS.order}: "10"`],
+  ["start_delay", `${START_FIELDS.delay}: "30"`],
+  ["backup_every", `${BACKUP_FIELDS.every}: 1d`],
+  ["backup_keep", `${BACKUP_FIELDS.keep}: "7"`],
+]);
+
 /** A table of known keys. */
 export class Table<K extends string> {
   readonly #field: Field;
@@ -136,6 +149,8 @@ export class Table<K extends string> {
     const key = this.#meant(spelling);
     if (key === undefined) {
       const candidates = this.#keys().flatMap((key) => [key, ...this.#spellings[key]]);
+      const custom = candidates.includes("custom") && AS_CUSTOM_FIELDS.get(spelling.replaceAll("-", "_"));
+      if (custom) return field.refuse(`is a custom field in a file; write custom: {${custom}}`);
       return field.refuse(`is not known${didYouMean(spelling, candidates)}`);
     }
     if (!this.#found.has(key)) this.#found.set(key, { spelling, field });

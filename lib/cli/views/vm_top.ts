@@ -46,7 +46,7 @@ function figureColumn(figure: Figure, spare?: number): Column<NamedUsage> {
 }
 
 /** Guests as `vm top` shows them. */
-export const GUESTS_VIEW: View<NamedUsage> = {
+const GUESTS_VIEW: View<NamedUsage> = {
   name: ({ name }) => name,
   columns: [
     { heading: "VM", text: ({ name }) => name, minWidth: 8 },
@@ -66,6 +66,16 @@ export const GUESTS_VIEW: View<NamedUsage> = {
   ],
   record: (guest) => ({ ...guest }),
 };
+
+/** The same, with the columns by which it is sorted, also those that are otherwise only in the wide table. */
+export function guestsViewBy(sort: string): View<NamedUsage> {
+  const headings = GUEST_FIGURES.filter((figure) => figure === `read${sort}` || figure === `write${sort}`)
+    .map((figure) => FIGURES[figure].heading);
+  const columns = GUESTS_VIEW.columns.map((column) =>
+    headings.includes(column.heading) ? { ...column, wide: false } : column
+  );
+  return { ...GUESTS_VIEW, columns };
+}
 
 /** One figure of a VM over the last hour. */
 export interface Course {

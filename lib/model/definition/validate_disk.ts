@@ -12,7 +12,7 @@ import { type Issues, pathProblem } from "../rules.ts";
 import { isSnapshotFile } from "../storage/snapshot.ts";
 import { type Disk, isCopy, ownsStorage } from "../vm.ts";
 import { isValidVolume, isVolume, VOLUME_RULE } from "../storage/volume.ts";
-import { msg } from "../message.ts";
+import { msg, safe } from "../message.ts";
 
 /** Checks one disk. `at` is its path in the definition, such as `disks[2]`. */
 export function validateDisk(issues: Issues, at: string, disk: Disk): void {
@@ -152,6 +152,12 @@ function validateDevice(issues: Issues, at: string, { device, bus }: Disk): void
 function validatePlace(issues: Issues, field: string, path: string): boolean {
   if (isBelow(path, DEVICES_ROOT)) return true;
   return issues.check(
+    isBelow(path, IMAGES_ROOT) || !path.endsWith(".iso"),
+    field,
+    msg`must be below ${
+      safe(IMAGES_ROOT)
+    }; add the ISO with [virtx image add], and then use the image's name`,
+  ) && issues.check(
     isBelow(path, IMAGES_ROOT) && /[^/]\.(qcow2|raw|iso)$/.test(path),
     field,
     `must be a .qcow2, .raw or .iso file below ${IMAGES_ROOT}, a block device below ${DEVICES_ROOT}, or iscsi://portal/target/lun`,

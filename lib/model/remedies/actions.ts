@@ -143,6 +143,7 @@ export const REMEDY_ACTIONS = {
   "vm switchover": ["admin", "vm"],
   "vm update": ["operator", "vm"],
   "vm update --autostart": ["operator", "vm"],
+  "vm update --cdrom": ["operator", "vm"],
   "vm update --custom": ["operator", "vm"],
   "vm update --deletion-protection": ["operator", "vm"],
   "vm update --disk": ["operator", "vm"],

@@ -146,6 +146,7 @@ export const CORE_CONTROLS: RemedyControls = {
     go(`/ui/vms/${uuid}/${part ? `hardware?edit=${part}` : "edit"}`);
   }),
   "vm update --autostart": vmTab("Start at boot", "settings?edit=startup", edit),
+  "vm update --cdrom": vmTab("CD drives", "hardware?edit=cd", edit),
   "vm update --custom": vmTab("VM settings", "settings", edit),
   "vm update --deletion-protection": onVm("Turn off protection", edit, (vm) => setProtection(vm, false)),
   "vm update --disk": vmTab("Disk options", "hardware", edit),

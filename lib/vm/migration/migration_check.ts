@@ -178,7 +178,8 @@ export class TargetChecker {
     const { path } = disk;
     const here = await orRefusal(this.#o.storage.disks.identify(path));
     if (here instanceof VirtxError) {
-      obstacles.require(false, "disk_missing", here.detail);
+      const advice = path.endsWith(".iso") ? msg`; eject the CD with [virtx vm update --cdrom=none]` : "";
+      obstacles.require(false, "disk_missing", msg`${here.detail}${advice}`);
       return;
     }
     if (diskRef(path).medium === "block" && worldWideName(here.identity) === undefined) {

@@ -79,6 +79,8 @@ Deno.test("habits from other tools get a hint", () => {
   assert.match(answer("vm ssh web1 ls -a"), /put -- before/);
   assert.match(answer("vm register web1 virt2"), /did you mean --host virt2/);
   const hints = {
+    "ha unfreeze": /ha thaw/,
+    "snapshot job create daily -l env=prod --schedule 06:00": /"kind":"run"/,
     "vm unlock web1": /no lock to clear/,
     "vm pending web1": /"kind":"run".*"path":\["vm","get"\]/,
     "vm label web1 owner=ann": /vm tag <vm> --set/,

@@ -9,7 +9,7 @@ import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { nameList } from "../../output/human.ts";
 import { showTop } from "../../views/top.ts";
-import { coursesOf, GUESTS_VIEW, HOUR_VIEW, type NamedUsage, TREND_SAMPLES } from "../../views/vm_top.ts";
+import { coursesOf, guestsViewBy, HOUR_VIEW, type NamedUsage, TREND_SAMPLES } from "../../views/vm_top.ts";
 import { isDocument } from "../../output/format.ts";
 
 /** Hosts that are asked at a time. */
@@ -51,7 +51,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const lacks = () => silent.length === 0 ? undefined : `No guest metrics from ${nameList(silent)}.`;
   return await showTop(context, input, {
     title: "Guests",
-    view: GUESTS_VIEW,
+    view: guestsViewBy(input.string("sort") ?? "cpu"),
     interval: INTERVAL,
     read,
     lacks,

@@ -6,6 +6,8 @@ import { isForPeople } from "../../../cli/output/format.ts";
 import type { View } from "../../../cli/output/printer.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import type { SearchResult } from "../../../model/api.gen.ts";
+import { VirtxError } from "../../../model/error.ts";
+import { QUERY_MAX } from "../model/words.ts";
 
 const VIEW: View<SearchResult> = {
   name: ({ name }) => name,
@@ -31,6 +33,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { err, options, printer } = context;
   const cluster = await context.cluster();
   const query = { q: input.words("word").join(" "), limit: input.string("limit") };
+  // A URL of many kilobytes would be refused before the server could say why.
+  if (query.q.length > QUERY_MAX) {
+    throw new VirtxError("invalid", `A search can have at most ${QUERY_MAX} characters`);
+  }
   const { items, total, missing } = await cluster.call("GET /search", { query });
   if (items.length > 0 || !isForPeople(options.format)) await printer.list(VIEW, items);
   else if (!options.quiet) err.line("Nothing found.");

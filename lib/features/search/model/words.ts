@@ -35,3 +35,6 @@ function addressesIn(text: string): Subnet | undefined {
   // 10.0.0.7/24 is the address of one interface.
   return subnet?.isExact === false ? Subnet.parse(plain.replace(/\/.*/, "")) : subnet;
 }
+
+/** How many characters a search can have. */
+export const QUERY_MAX = 200;

@@ -16,7 +16,7 @@ import {
   type Searchable,
   vmTexts,
 } from "../model/matching.ts";
-import { isAddressLike, type SearchWord, wordsOfQuery } from "../model/words.ts";
+import { isAddressLike, QUERY_MAX, type SearchWord, wordsOfQuery } from "../model/words.ts";
 import type { HostSearch } from "../server/host_search.ts";
 import { searchableObjects } from "../server/objects.ts";
 
@@ -25,7 +25,7 @@ export const CAPABILITY = "search";
 const DEFAULT_LIMIT = 50;
 
 const Query = z.strictObject({
-  q: text("Words that must all occur, in any case").max(200).regex(/\S/, "must have a word"),
+  q: text("Words that must all occur, in any case").max(QUERY_MAX).regex(/\S/, "must have a word"),
 });
 
 const ResultSchema = z.object({

@@ -74,6 +74,15 @@ Deno.test("--cdrom makes a drive, changes its medium, and empties it", () => {
   }
 });
 
+Deno.test("a disk's wrong name and an ISO outside the pools get the form that works", () => {
+  const base = definitionFromFlags(LEAST);
+  assert.deepEqual(problems({ disk: ["disk0,size=30GiB"] }, base), [
+    '--disk: names "disk0", which is no disk of the VM; write it like disk0.qcow2,size=30GiB',
+  ]);
+  assert.equal(definitionFromFlags({ disk: ["disk0.qcow2,size=30GiB"] }, base).osdisk.size, 30 * 1024);
+  assert.match(`${problems({ cdrom: ["/tmp/x.iso"] }, base)}`, /^--cdrom: .*virtx image add/);
+});
+
 Deno.test("flags alone make a definition", () => {
   assert.deepEqual(definitionFromFlags(LEAST), {
     name: "web1",

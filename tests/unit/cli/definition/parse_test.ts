@@ -382,3 +382,11 @@ Deno.test("no text and no value makes it fail other than by telling what is wron
     { numRuns: 500 },
   );
 });
+
+Deno.test("a flag that is used as a key of a file leads to its custom field", async () => {
+  for (const key of ["autostart", "tags", "backup_every"]) {
+    const refusal = String(await problems(`${LEAST}${key}: x\n`));
+    const [, advised] = /write (custom: \{.*?\})/.exec(refusal) ?? [];
+    assert.equal((await yaml(`${LEAST}${advised}\n`)).custom.length, 1, refusal);
+  }
+});
