@@ -14,15 +14,24 @@ const FORMULA = /(?<=^|[;\t\r\n])(?=[\s"]*[=+\-@＝＋－＠])/g;
 export function csvText(records: readonly unknown[], hasHeaders: boolean): string {
   const rows = records.map((record) => new Map(cellsOf(record, "")));
   const names = [...new Set(rows.flatMap((row) => [...row.keys()]))];
-  // An object that is null in some records has the columns of its fields.
-  const columns = names.filter((name) =>
-    rows.some((row) => row.get(name)) || !names.some((other) => other.startsWith(`${name}.`))
+  const filled = new Set(rows.flatMap((row) => [...row.keys()].filter((name) => row.get(name))));
+  const parents = new Set(
+    names.flatMap((name) => Array.from(name.matchAll(/\./g), ({ index }) => name.slice(0, index))),
   );
-  const lines = [
-    ...hasHeaders && rows.length > 0 ? [columns.map(inert)] : [],
-    ...rows.map((row) => columns.map((name) => row.get(name) ?? "")),
-  ];
-  return lines.map((cells) => `${cells.map(quoted).join(",")}\n`).join("");
+  // An object that is null in some records has the columns of its fields.
+  const columns = names.filter((name) => filled.has(name) || !parents.has(name));
+  const positions = new Map(columns.map((name, at) => [name, at]));
+  // With a tag of its own for each VM, nearly all cells are empty.
+  const lineOf = (row: ReadonlyMap<string, string>): string => {
+    const cells = new Array<string>(columns.length);
+    for (const [name, cell] of row) {
+      const at = positions.get(name);
+      if (at !== undefined) cells[at] = quoted(cell);
+    }
+    return `${cells.join(",")}\n`;
+  };
+  const header = hasHeaders && rows.length > 0 ? `${columns.map(inert).map(quoted).join(",")}\n` : "";
+  return header + rows.map(lineOf).join("");
 }
 
 function* cellsOf(value: unknown, name: string): Generator<readonly [string, string]> {
