@@ -286,7 +286,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   OvfProperties: { id: "string", iso: "boolean", properties: "OvfProperty[]" },
   OvfProperty: { key: "string", value: "string", label: "string", type: "string", qualifiers: "string", configurable: "boolean", password: "boolean" },
   OwnAccount: { name: "string", recovery_codes: "number", wrong_codes: "number?", sessions: "AccountSession[]" },
-  PendingChange: { field: "string", what: "string" },
+  PendingChange: { field: "string", what: "string", device: "string?" },
   Pool: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolWipe?", volumes: "PoolVolume[]?", failed_check: "FailedPoolCheck?", backups_only: "boolean?", encryption: "string?", hosts: "PoolOnHost[]", vms: "string[]" },
   PoolAnswer: { uuid: "string", path: "string", kind: "string", type: "string", source: "string", capacity: "number?", free: "number?", health: "string", latency: "number", ts: "number", lease: "number?", guard: "string?", fence: "boolean?", assigned: "string?", wipe: "PoolAnswerWipe?", volumes: "PoolAnswerVolume[]?", failed_check: "FailedPoolCheck?", backups_only: "boolean?", encryption: "string?", hosts: "PoolOnHost[]", vms: "string[]", missing: "PoolAnswerMissingItem[]" },
   PoolAnswerMissingItem: { host: "string", name: "string", reason: "string" },

@@ -371,7 +371,7 @@ export interface OvfProperty { readonly key: string; readonly value: string; rea
 export interface OvfValue { readonly key: string; readonly value: string }
 export interface OwnAccount { readonly name: string; readonly recovery_codes: number; readonly wrong_codes?: number | undefined; readonly sessions: readonly AccountSession[] }
 export interface PasswordChange { readonly password: string; readonly passcode: string; readonly new_password: string }
-export interface PendingChange { readonly field: string; readonly what: string }
+export interface PendingChange { readonly field: string; readonly what: string; readonly device?: string | undefined }
 export interface PlacementRankOptions { readonly vmdef: Vmdef; readonly replaces?: string | undefined }
 export interface Pool { readonly uuid: string; readonly path: string; readonly kind: "nfs" | "shared" | "local" | "lun" | "lvm" | "rbd"; readonly type: string; readonly source: string; readonly capacity?: number | undefined; readonly free?: number | undefined; readonly health: "ok" | "not_allowed" | "read_only" | "unusable" | "other_storage" | "not_mounted" | "silent"; readonly latency: number; readonly ts: number; readonly lease?: number | undefined; readonly guard?: "lease" | "host" | undefined; readonly fence?: boolean | undefined; readonly assigned?: string | undefined; readonly wipe?: PoolWipe | undefined; readonly volumes?: readonly PoolVolume[] | undefined; readonly failed_check?: FailedPoolCheck | undefined; readonly backups_only?: boolean | undefined; readonly encryption?: "dm-crypt" | "gocryptfs" | "zfs" | "none" | "unknown" | undefined; readonly hosts: readonly PoolOnHost[]; readonly vms: readonly string[] }
 export interface PoolAddition { readonly path: string; readonly backups_only?: boolean | undefined }
@@ -516,7 +516,7 @@ export interface StopOptions { readonly force?: 0 | 1 | 2 | undefined; readonly 
 export interface StorageAssignment { readonly host: string }
 export interface StorageFenceOptions { readonly fence: boolean; readonly host?: string | undefined }
 export interface StorageWipeOptions { readonly mode: "discard" | "zero"; readonly rate?: number | undefined; readonly partitioned?: boolean | undefined; readonly host?: string | undefined }
-export interface SwitchoverOptions { readonly force?: number | undefined; readonly force_after?: number | undefined; readonly allow_weaker_firewall?: boolean | undefined; readonly suspend?: boolean | undefined; readonly no_replica?: boolean | undefined }
+export interface SwitchoverOptions { readonly force?: number | undefined; readonly force_after?: number | undefined; readonly allow_weaker_firewall?: boolean | undefined; readonly suspend?: boolean | undefined; readonly no_replica?: boolean | undefined; readonly remote?: string | undefined; readonly pools?: Readonly<Record<string, string>> | undefined; readonly networks?: Readonly<Record<string, string>> | undefined }
 export interface TagChange { readonly set?: readonly CustomField[] | undefined; readonly remove?: readonly string[] | undefined }
 export interface Team { readonly id: string; readonly name: string; readonly scope: TokenScope; readonly members: readonly TeamMember[]; readonly created: number; readonly by: string }
 export interface TeamList { readonly items: readonly Team[] }
@@ -886,7 +886,7 @@ export interface Routes {
   "DELETE /backup-targets/{name}": { name: string; answer: unknown };
   "PUT /backup-targets/{name}/settings": { name: string; body: BackupTargetSettings; answer: unknown };
   "POST /backup-targets/{name}/check": { name: string; body?: BackupTargetCheckOptions; answer: unknown };
-  "GET /backup-targets/{name}/backups": { name: string; query?: { asof?: number | string }; answer: OffsiteBackupList };
+  "GET /backup-targets/{name}/backups": { name: string; query?: { asof?: number | string; vm?: string }; answer: OffsiteBackupList };
   "DELETE /backup-targets/{name}/backups": { name: string; query: { vm: string; backup: string }; answer: unknown };
   "POST /backup-targets/{name}/adopt": { name: string; body: BackupAdoptionOptions; answer: BackupAdoption };
   "POST /vms/{uuid}/backups/upload": { uuid: string; body: BackupUploadOptions; answer: unknown };

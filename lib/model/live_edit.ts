@@ -15,10 +15,12 @@ export interface PendingChange {
   readonly field: string;
   /** What would end the difference, in words: `add disk "/vms/ds/web1/disk1.qcow2"`. */
   readonly what: string;
+  /** The path of the disk or the MAC address of the NIC that it changes, if the definition has that. */
+  readonly device?: string | undefined;
 }
 
 /** One change in an update of a VM that has a guest. */
-export interface EditStep extends PendingChange {
+export interface EditStep extends Omit<PendingChange, "device"> {
   readonly when: "now" | "next";
   /** Why it has to wait for the next start. Missing if it need not. */
   readonly why?: string | undefined;

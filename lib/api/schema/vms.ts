@@ -320,6 +320,7 @@ const Vmstats = z.object({
 const PendingChange = z.object({
   field: text("The field of the definition, such as memory.total"),
   what: text("The change, in words"),
+  device: text("The path of the disk or the MAC address of the NIC that it changes").optional(),
 }).openapi("PendingChange");
 
 const ManagedSave = flag("Set if it is off with a managed save image, from which its next start resumes")
@@ -568,7 +569,7 @@ export const DefinitionVerdictSchema = z.object({
   }),
   effects: EffectsSchema,
   steps: z.array(
-    PendingChange.extend({
+    PendingChange.omit({ device: true }).extend({
       when: z.enum(["now", "next"]).openapi({ description: "At once, or at the next start" }),
       why: text("Why it has to wait").optional(),
       why_fields: MessageFieldsSchema,

@@ -7,6 +7,7 @@ import { children, printXml, type XmlElement } from "../xml/element.ts";
 import { keyOfLease } from "../devices/leases.ts";
 import { type Difference, type LiveAction, type Machine, readMachine } from "./difference.ts";
 import { changedDisk, controllersOf, DiskPlugs, disksOf } from "./disks.ts";
+import { parseInterface } from "../parse_devices.ts";
 import { fieldDifferences, immediateDifferences, onlineCount } from "./fields.ts";
 import { changedInterface, interfacesOf, isolationSteps, lostInterface, newInterface } from "./interfaces.ts";
 import { currentMiB, hasOtherMemory, MEMORY, otherMemory } from "./memory.ts";
@@ -63,7 +64,7 @@ export function planEdit(live: string, before: string, after: string): readonly 
 export function pendingChanges(live: string, definition: string): readonly PendingChange[] {
   const guest: Machine = { ...readMachine(live), isGuest: true };
   const changes = [...differences(guest, readMachine(definition))].filter(({ isInternal }) => !isInternal)
-    .map(({ field, what }) => ({ field, what }));
+    .map(({ field, what, device }) => ({ field, what, ...device ? { device } : {} }));
   if (isEmulated(live) === isEmulated(definition)) return changes;
   return [...changes, { field: "emulated", what: isEmulated(live) ? "run with KVM" : "run emulated" }];
 }
@@ -113,25 +114,36 @@ function* differences(
   const [disks, wantedDisks] = [disksOf(live), disksOf(wanted)];
   const [nets, wantedNets] = [interfacesOf(live), interfacesOf(wanted)];
   const [leases, wantedLeases] = [leasesOf(live), leasesOf(wanted)];
+  const ofDisk = (key: string): Pick<Difference, "device"> => ({ device: wantedDisks.get(key)?.disk.path });
+  const ofNic = (node: XmlElement): Pick<Difference, "device"> => ({ device: parseInterface(node).mac });
 
   for (const [key, node] of lacking(nets, wantedNets)) yield lostInterface(key, node, slots);
   for (const [key, disk] of lacking(disks, wantedDisks)) yield plugs.remove(key, disk);
   // A guest has the lease of a disk for longer than the disk.
   for (const [key, node] of lacking(leases, wantedLeases)) yield lease(key, node, "detach");
   for (const [key, node] of lacking(wantedLeases, leases)) yield lease(key, node, "attach");
-  for (const [key, disk] of lacking(wantedDisks, disks)) yield plugs.add(key, disk);
-  for (const [key, node] of lacking(wantedNets, nets)) yield newInterface(key, node, slots);
+  for (const [key, disk] of lacking(wantedDisks, disks)) yield { ...plugs.add(key, disk), ...ofDisk(key) };
+  for (const [key, node] of lacking(wantedNets, nets)) {
+    yield { ...newInterface(key, node, slots), ...ofNic(node) };
+  }
 
   const changes = [
-    ...[...disks].flatMap(([key, disk]) => [...changedDisk(key, disk, wantedDisks.get(key) ?? disk)]),
+    ...[...disks].flatMap(([key, disk]) =>
+      [...changedDisk(key, disk, wantedDisks.get(key) ?? disk)].map((change) => ({
+        ...change,
+        ...ofDisk(key),
+      }))
+    ),
     ...[...nets].flatMap((
       [key, node],
-    ) => [
-      ...changedInterface(key, node, wantedNets.get(key) ?? node, {
-        isAskedFor: only !== undefined,
-        ignoresLink,
-      }),
-    ]),
+    ) =>
+      [
+        ...changedInterface(key, node, wantedNets.get(key) ?? node, {
+          isAskedFor: only !== undefined,
+          ignoresLink,
+        }),
+      ].map((change) => ({ ...change, ...ofNic(node) }))
+    ),
     ...fieldDifferences(live, wanted),
   ];
   yield* changes.filter(({ key }) => matters(key));

@@ -20,7 +20,7 @@ import { DEPARTED_DEVICES } from "./schema/departures.ts";
 import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
-import { LINKED_SERVERS_CAPABILITY } from "./model/settings.ts";
+import { FIRST_SWITCHOVER_CAPABILITY, LINKED_SERVERS_CAPABILITY } from "./model/settings.ts";
 import { CHECKED_VISITS_CAPABILITY } from "./model/sharing.ts";
 import { reportLeftCredentials } from "./server/sharing/left_credentials.ts";
 import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
@@ -36,6 +36,7 @@ const VISITS_MS = 15_000;
 export const replicationFeature: ServerFeature<LazyReplicator> = {
   capabilities: [
     CHECKED_VISITS_CAPABILITY,
+    FIRST_SWITCHOVER_CAPABILITY,
     LINKED_SERVERS_CAPABILITY,
     "remote_bandwidth",
     "replication",

@@ -13,4 +13,5 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   "checked_visits",
   "problem_mutes",
   "host_offer",
+  "first_switchover",
 ];

@@ -225,11 +225,12 @@ export function addBackupTargetOperations(
       summary: "List the backups in an off-site target",
       query: z.object({
         asof: z.coerce.number().int().min(1).max(TIME_MAX).openapi({ description: AS_OF }).optional(),
+        vm: Uuid.openapi({ description: "Only those of this VM" }).optional(),
       }),
       answers: { 200: { description: "The oldest first", schema: BackupsSchema } },
     },
-    async ({ name, request, query: { asof } }) =>
-      respondJson(200, { items: await (await offsite()).list(name, request.signal, asof), asof }),
+    async ({ name, request, query: { asof, vm } }) =>
+      respondJson(200, { items: await (await offsite()).list(name, request.signal, asof, vm), asof }),
   );
 
   endpoints.add({

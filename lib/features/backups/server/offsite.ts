@@ -97,9 +97,14 @@ export class Offsite {
     return [...this.#running].filter((one) => one.vm === vm).map(({ name }) => name);
   }
 
-  async list(target: string, signal?: AbortSignal, asOf?: number): Promise<readonly OffsiteBackup[]> {
+  async list(
+    target: string,
+    signal?: AbortSignal,
+    asOf?: number,
+    vm?: string,
+  ): Promise<readonly OffsiteBackup[]> {
     return await onStorage(msg`Cannot list backup target "${target}"`, async () => {
-      const { backups, own } = await this.targets.snapshots(target, undefined, signal, { asOf });
+      const { backups, own } = await this.targets.snapshots(target, vm, signal, { asOf });
       return backups.map((one) => {
         const { paths: _paths, follows: _follows, ...backup } = one;
         return { ...backup, own: own.has(one) };

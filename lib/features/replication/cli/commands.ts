@@ -40,6 +40,12 @@ const NET: Flag = {
   repeat: true,
   summary: "Connect NICs elsewhere: lan=dr, br0=network:default or MAC=bridge:br1",
 };
+const POOL: Flag = {
+  name: "pool",
+  value: "<from=to>",
+  repeat: true,
+  summary: "The remote's pool for a pool here; or none",
+};
 
 type Runners<Module> = keyof Module & string;
 const remote = (name: Runners<typeof import("./remote.ts")>): Command["load"] => async () => ({
@@ -282,12 +288,7 @@ export const VM_COMMANDS: readonly Command[] = [
       { name: "verify", value: "<time>", summary: "The interval of replica verify (default: 30d); or none" },
       { name: "keep", value: "<n>", summary: "Earlier points in time (default: 2)" },
       { name: "bandwidth", value: "<size>", summary: "Limit per second and VM; 0: unlimited" },
-      {
-        name: "pool",
-        value: "<from=to>",
-        repeat: true,
-        summary: "The remote's pool for a pool here; or none",
-      },
+      POOL,
       { ...NET, summary: `${NET.summary}; or none` },
       { name: "start-alone", summary: "Start also while the remote is silent, at the risk of running twice" },
       { name: "no-start-alone", summary: "Start only with the remote's answer (the default)" },
@@ -297,13 +298,18 @@ export const VM_COMMANDS: readonly Command[] = [
   },
   {
     path: ["vm", "switchover"],
-    summary: "Move replicated VMs to their remote, and replicate them back",
+    destinationFlag: "to",
+    summary: "Move VMs to a remote, and replicate them back",
     description:
       "Each guest is shut down or suspended, and starts there with all of its data. VMs go in their start order. " +
+      "A VM without a replica needs --to, and is first copied while it runs. " +
       "The question and the result name what stays behind, such as snapshots, jobs and port forwards.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,
+      { name: "to", value: "<remote>", summary: "The other cluster (default: the one with the replica)" },
+      POOL,
+      { ...NET, summary: `${NET.summary}; or none` },
       { name: "force", short: "f", summary: "Stop the guests by force" },
       FORCE_AFTER_FLAG,
       { name: "suspend", summary: "Move the guests with their memory; see remote update --accept-memory" },
@@ -314,7 +320,10 @@ export const VM_COMMANDS: readonly Command[] = [
       { name: "dry-run", summary: "Only list the selected VMs, and what they would lose" },
       { name: "check", summary: "Like --dry-run, but exit with 1 if a VM would be refused" },
     ],
-    examples: [{ command: "virtx vm switchover web1", summary: "Before maintenance of this site" }],
+    examples: [{ command: "virtx vm switchover web1", summary: "Before maintenance of this site" }, {
+      command: "virtx vm switchover web1 --to munich --no-replica",
+      summary: "Move it there permanently",
+    }],
     load: change("switchover"),
   },
   {

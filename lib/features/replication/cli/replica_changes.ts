@@ -18,7 +18,7 @@ import type { Replica } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { bytesText, differenceText, parseMap, parseVerify, startRuleOfReplica } from "../client/replicas.ts";
-import { START_ALONE_RISK } from "../model/settings.ts";
+import { type SettingsChange, START_ALONE_RISK } from "../model/settings.ts";
 import { findReplica } from "./replica_list.ts";
 import { storeSelector } from "./selectors.ts";
 import { keepingStopped, planSitePromotion } from "../client/site_promotion.ts";
@@ -34,8 +34,7 @@ export async function replicate(context: Context, input: Input): Promise<ExitCod
     verify: input.flag("verify") ? parseVerify(input.string("verify") ?? "", "--verify") : undefined,
     keep: countOf(input.string("keep"), "--keep"),
     bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
-    pools: input.flag("pool") ? parseMap(input.strings("pool"), "--pool", poolPath) : undefined,
-    networks: input.flag("net") ? parseMap(input.strings("net"), "--net") : undefined,
+    ...mapsOf(input),
     startalone: input.flag("no-start-alone") ? false : input.flag("start-alone") || undefined,
   };
   if (input.flag("start-alone") && input.flag("no-start-alone")) {
@@ -68,6 +67,8 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
     allow_weaker_firewall: input.flag("allow-weaker-firewall") || undefined,
     suspend: input.flag("suspend") || undefined,
     no_replica: input.flag("no-replica") || undefined,
+    remote: input.string("to"),
+    ...mapsOf(input),
   };
   const { cluster, vms, directory: { hostName } } = await selectVms(context, input);
   // Scripts use --dry-run to list a selection, so only --check fails.
@@ -94,7 +95,7 @@ export async function switchover(context: Context, input: Input): Promise<ExitCo
     await requireConsent(
       context,
       input,
-      `${ending}${stop} ${nameList(vms)} here, and ${start} at the remote?`,
+      `${ending}${stop} ${nameList(vms)} here, and ${start} at ${body.remote ?? "the remote"}?`,
     );
   }
   const changeOf = (vm: Named): Change => ({
@@ -287,6 +288,13 @@ function pointOf({ name, points }: Replica, input: Input): Replica["points"][num
     "not_found",
     `Replica "${name}" has no point ${JSON.stringify(ref)}; see virtx replica get`,
   );
+}
+
+function mapsOf(input: Input): Pick<SettingsChange, "pools" | "networks"> {
+  return {
+    pools: input.flag("pool") ? parseMap(input.strings("pool"), "--pool", poolPath) : undefined,
+    networks: input.flag("net") ? parseMap(input.strings("net"), "--net") : undefined,
+  };
 }
 
 function secondsOf(input: Input, flag: string): number | undefined {

@@ -20,6 +20,9 @@ export interface Settings {
 /** The capability of hosts that know `startalone`, shared remotes, and the modes of a switchover. */
 export const LINKED_SERVERS_CAPABILITY = "linked_servers";
 
+/** The capability of hosts that check a switchover before they have a replica of the VM. */
+export const FIRST_SWITCHOVER_CAPABILITY = "first_switchover";
+
 /** What a promotion without the source's word risks if the VM has `startalone`. */
 export const START_ALONE_RISK =
   "its source starts it without asking while this cluster is out of reach, so it could run twice; " +

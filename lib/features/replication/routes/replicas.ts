@@ -100,6 +100,7 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     summary: "Move a VM to its remote, and replicate it back",
     description:
       "Stops or suspends the guest, sends the last changes, and starts it there. No data is lost. " +
+      "With remote, it first begins the replication, which stays if the switchover fails. " +
       "The Warning, also that of a dry run, names what stays behind.",
     body: { schema: api.SwitchoverOptions, optional: true, example: { force_after: 300 } },
     answers: done,

@@ -173,6 +173,9 @@ export const SwitchoverOptions = z.strictObject({
   allow_weaker_firewall: flag("Also if the remote would let traffic through that is blocked here").optional(),
   suspend: flag("Move the guest with its memory, instead of shutting it down").optional(),
   no_replica: flag("End the replication with the move. The disks here go to the trash").optional(),
+  remote: text("The name of the remote. A VM that has no replica yet is copied there first").optional(),
+  pools: SettingsSchema.shape.pools.optional(),
+  networks: SettingsSchema.shape.networks.optional(),
 }).openapi("SwitchoverOptions");
 
 const PointChoice = Uuid.openapi({ description: "The point in time; by default the latest" }).optional();

@@ -87,6 +87,7 @@ export const Begin = z.object({
   /** Whether the stored state is to be checked against its digests. */
   verifies: z.boolean().optional(),
 }).openapi("ReplicaBegin");
+export type AnnouncedDisk = z.DataOf<typeof Begin>["disks"][number];
 export const Begun = z.object({
   session: Uuid,
   point: Uuid.optional(),
@@ -168,6 +169,8 @@ export const TakeoverCheck = z.object({
   /** The definition and the settings that the next cycle will bring. */
   xml: z.string().optional(),
   settings: SettingsSchema.optional(),
+  /** The disks that the first cycle will bring, if the remote may have no point yet. */
+  disks: Begin.shape.disks.optional(),
   reported: SourceReportSchema.optional(),
 }).openapi("ReplicaTakeoverCheck");
 /** In one request. */

@@ -49,7 +49,7 @@ Deno.test("only what the update changes is planned, and everything else is pendi
   assert.deepEqual(plan(domain(""), domain(net(1)), live), ["attach"]);
   assert.deepEqual(pendingChanges(live, domain(net(1))), [
     { field: "disks", what: 'remove disk "/vms/ds/of-virsh.raw"' },
-    { field: "nets", what: "add a NIC on br0" },
+    { field: "nets", what: "add a NIC on br0", device: "52:54:00:00:00:01" },
   ]);
   assert.deepEqual(plan(domain(net(1)), domain(""), domain("")), [], "the guest never had it");
 });
@@ -100,7 +100,11 @@ Deno.test("disks that cannot be plugged say why", () => {
 Deno.test("an interface changes its VLAN and its link in place, but not its model", () => {
   const before = domain(net(1));
   assert.deepEqual(pendingChanges(before, domain(net(1, "<vlan><tag id='7'/></vlan><link state='down'/>"))), [
-    { field: "nets", what: "change NIC 52:54:00:00:00:01: put it into VLAN 7, set its link down" },
+    {
+      field: "nets",
+      what: "change NIC 52:54:00:00:00:01: put it into VLAN 7, set its link down",
+      device: "52:54:00:00:00:01",
+    },
   ]);
   assert.deepEqual(plan(before, domain(net(1, "<vlan><tag id='7'/></vlan>"))), ["update"]);
   assert.match(plan(before, domain(net(1, "<model type='e1000e'/>"))).join(), /cannot change its model/);

@@ -1,17 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** One cycle: brings a VM's replica up to date. */
 import { isAway, VirtxError } from "../../../../model/error.ts";
-import { mapped } from "../../model/settings.ts";
 import type { Difference, Verification } from "../../model/verification.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { messageAt, type MessageLike, msg } from "../../../../model/message.ts";
 import { fromRemote } from "../remotes/link.ts";
 import { Begun, Committed, Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
-import { poolOf, replaceRecord, type Site } from "../common/site.ts";
+import { replaceRecord, type Site } from "../common/site.ts";
 import { requireUpgradedRemote } from "../common/upgrades.ts";
 import { capture } from "./capture.ts";
-import { requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
+import { announcedDisks, requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
 import { Transfer, type TransferOptions } from "./transfer.ts";
 import { Verifying, type VerifyStep } from "./verifying.ts";
 import { recordLosses, reportOf, uncheckedLosses } from "./report.ts";
@@ -65,14 +64,7 @@ export async function runCycle(
   await requireNoAutostart(site, vm);
   const link = await remotes.link(record.remote);
   const disks = await sourceDisks(site, vm);
-  const wanted = await Array.fromAsync(disks, async ({ key, path, bytes, chain }) => ({
-    key,
-    path,
-    bytes,
-    pool: mapped(settings.pools, poolOf(site, path)),
-    usedMiB: (await Array.fromAsync(chain, (file) => site.storage.layers.physicalMiB(file)))
-      .reduce((sum, mib) => sum + mib, 0),
-  }));
+  const wanted = await announcedDisks(site, disks, settings);
   const request = {
     generation,
     name: vms.nameOf(vm),

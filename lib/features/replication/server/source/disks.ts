@@ -21,8 +21,9 @@ import { version2Advice } from "../../../../model/storage/qcow2_version.ts";
 import { allDisks, isWritten, ownsStorage } from "../../../../model/vm.ts";
 import { type MessageLike, msg } from "../../../../model/message.ts";
 import { type StatePart, TPM_PARTS } from "../../../../storage/state_files.ts";
-import { DiskKey } from "../../schema/protocol.ts";
-import type { Site } from "../common/site.ts";
+import { mapped, type Settings } from "../../model/settings.ts";
+import { type AnnouncedDisk, DiskKey } from "../../schema/protocol.ts";
+import { poolOf, type Site } from "../common/site.ts";
 import { sentDefinition } from "../common/source_facts.ts";
 import { bitmapOf, diskCheckpoint, readTracking, type Tracking, UNTRACKED } from "../common/tracking.ts";
 
@@ -86,6 +87,22 @@ export async function sourceDisks(
   }
   if (disks.length === 0) throw new VirtxError("conflict", "it has no disk to replicate");
   return disks;
+}
+
+/** The disks as the remote learns of them before their data. */
+export function announcedDisks(
+  site: Site,
+  disks: readonly SourceDisk[],
+  { pools }: Pick<Settings, "pools">,
+): Promise<AnnouncedDisk[]> {
+  return Array.fromAsync(disks, async ({ key, path, bytes, chain }) => ({
+    key,
+    path,
+    bytes,
+    pool: mapped(pools, poolOf(site, path)),
+    usedMiB: (await Array.fromAsync(chain, (file) => site.storage.layers.physicalMiB(file)))
+      .reduce((sum, mib) => sum + mib, 0),
+  }));
 }
 
 /** Why a disk that the guest writes to cannot be replicated, and the remedy. */

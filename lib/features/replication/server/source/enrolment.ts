@@ -49,14 +49,7 @@ export async function enrol(
   vms.find(vm, VERB);
   const remote = name === undefined ? undefined : await remotes.named(name);
   try {
-    const isNew = await replications.of(vm) === undefined;
-    const record = isNew ? await firstRecord(site, remotes, vm, remote?.id) : await senders.source(vm);
-    if (remote && remote.id !== record.remote) {
-      throw new VirtxError(
-        "conflict",
-        coded("place_taken", msg`it is replicated to another remote; run [virtx replica delete] first`),
-      );
-    }
+    const { record, isNew } = await recordFor(site, remotes, senders, vm, remote?.id);
     const unannounced = given.startalone && !record.settings.startalone
       ? await checkStartAlone(remotes, record)
       : [];
@@ -83,6 +76,29 @@ export async function enrol(
   } catch (error) {
     throw VirtxError.wrap(error, msg`Cannot ${vms.what(vm, VERB)}`);
   }
+}
+
+/**
+ * The record of a VM that this cluster sends, or the one that {@link enrol} would store. Changes nothing.
+ * @param remote its ID
+ * @throws VirtxError conflict, invalid
+ */
+export async function recordFor(
+  site: Site,
+  remotes: Remotes,
+  senders: Senders,
+  vm: string,
+  remote: string | undefined,
+): Promise<{ readonly record: Replication; readonly isNew: boolean }> {
+  const isNew = await site.replications.of(vm) === undefined;
+  const record = isNew ? await firstRecord(site, remotes, vm, remote) : await senders.source(vm);
+  if (remote !== undefined && remote !== record.remote) {
+    throw new VirtxError(
+      "conflict",
+      coded("place_taken", msg`it is replicated to another remote; run [virtx replica delete] first`),
+    );
+  }
+  return { record, isNew };
 }
 
 /** Whoever promotes the replica has to be warned, so the remote must know the setting. Returns warnings. */

@@ -13,6 +13,7 @@ import type { WorkflowControl } from "../../../../vm/operations/operation_handle
 import type * as z from "../../../../wire/zod.ts";
 import { differenceText } from "../../client/replicas.ts";
 import { afterYielding } from "../../model/roles.ts";
+import { FIRST_SWITCHOVER_CAPABILITY, withChange } from "../../model/settings.ts";
 import { msg } from "../../../../model/message.ts";
 import type { SwitchoverOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
@@ -22,7 +23,8 @@ import { replaceRecord, type Site } from "../common/site.ts";
 import { requireLinkedServers, requireUpgradedRemote } from "../common/upgrades.ts";
 import { sentDefinition } from "../common/source_facts.ts";
 import { demote } from "./demotion.ts";
-import { sourceDisks, stampOf } from "./disks.ts";
+import { announcedDisks, sourceDisks, stampOf } from "./disks.ts";
+import { enrol, recordFor } from "./enrolment.ts";
 import type { Senders } from "./senders.ts";
 import { checkSuspension, openSavedMemory } from "./suspension.ts";
 import { Transfer } from "./transfer.ts";
@@ -60,42 +62,105 @@ export class Handovers {
 
   /** The dry run of {@link switchOver}. Returns warnings. */
   async check(vm: string, options: Options): Promise<readonly string[]> {
-    const { useCases, vms } = this.#site;
-    vms.find(vm, VERB);
-    const { losses = [], warnings, doubts, guest } = await this.#explained(
-      vm,
-      () => this.#checkRemote(vm, options),
-    );
-    await useCases.workflows.plan(vm, this.#workflow(options, guest, () => Promise.resolve()));
-    const delay = await this.#isVerified(vm) ? [] : ["its replica is verified first, which reads all data"];
+    this.#site.vms.find(vm, VERB);
+    const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
+    const { losses = [], warnings, doubts } = await this.#checkAll(record, options);
+    const delay = isNew || await this.#isVerified(vm)
+      ? []
+      : ["its replica is verified first, which reads all data"];
     return [...boundedLosses(losses), ...warnings, ...doubts, ...delay];
   }
 
-  /** Stops the guest, sends the rest, has the remote start it, and keeps the disks as its replica. */
-  async switchOver(
-    vm: string,
-    options: Options,
-    control: WorkflowControl,
-  ): Promise<void> {
-    const { useCases, vms, work, queue, owed } = this.#site;
+  /**
+   * Stops the guest, sends the rest, has the remote start it, and keeps the disks as its replica.
+   *
+   * A VM without a replica gets an ordinary one first. So wherever this ends before the guest is stopped, it
+   * leaves a replicated VM, and the next attempt goes on with the data that has arrived.
+   */
+  async switchOver(vm: string, options: Options, control: WorkflowControl): Promise<void> {
+    const { vms, work, replications } = this.#site;
     const senders = this.#senders;
+    const { remote, pools, networks } = options;
     vms.find(vm, VERB);
     work.requireFree(vm, "capture", vms.what(vm, VERB));
+    const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
+    if ((remote ?? pools ?? networks) === undefined) {
+      return await this.#switchReplicated(vm, options, control);
+    }
+    await this.#checkAll(record, options);
+    await enrol(this.#site, this.#remotes, senders, vm, { remote, pools, networks });
+    try {
+      if (!record.isArmed) {
+        // The first copy may take days, so backups are not held back yet.
+        const copy = (): Promise<unknown> => senders.sync(vm, { control, keep: 0 });
+        senders.interrupt(vm);
+        await this.#explained(vm, () => senders.exclusively(vm, copy, control.signal));
+        work.requireFree(vm, "capture", vms.what(vm, VERB));
+      }
+      await this.#switchReplicated(vm, options, control);
+    } catch (error) {
+      if (!isNew || !(error instanceof VirtxError) || error.code === "vm_busy") throw error;
+      if (replications.cached.get(vm)?.role !== "source") throw error;
+      throw new VirtxError(
+        error.code,
+        msg`${errorDetail(error)}; it stays replicated for another attempt, until [virtx replica delete]`,
+        { cause: error },
+      );
+    }
+  }
+
+  /** The VM's record with the remote and the maps of the request. */
+  async #plannedRecord(
+    vm: string,
+    { remote: name, pools, networks }: Options,
+  ): Promise<{ readonly record: Replication; readonly isNew: boolean }> {
+    if (name === undefined && await this.#site.replications.of(vm) === undefined) {
+      throw new VirtxError(
+        "conflict",
+        msg`it is not replicated; name a remote with --to; see [virtx remote list]`,
+      );
+    }
+    const remote = name === undefined ? undefined : await this.#remotes.named(name);
+    const { record, isNew } = await recordFor(this.#site, this.#remotes, this.#senders, vm, remote?.id);
+    if (isNew && !await this.#remotes.supports(record.remote, FIRST_SWITCHOVER_CAPABILITY)) {
+      throw new VirtxError(
+        "conflict",
+        msg`it has no replica, which needs all hosts of the remote upgraded; or run [virtx vm replicate] first`,
+      );
+    }
+    return { record: { ...record, settings: withChange(record.settings, { pools, networks }) }, isNew };
+  }
+
+  /** Asks the remote, and checks the steps here. */
+  async #checkAll(record: Replication, options: Options): Promise<Checked> {
+    const { vm } = record;
+    const checked = await this.#explained(vm, () => this.#checkRemote(record, options));
+    await this.#site.useCases.workflows.plan(
+      vm,
+      this.#workflow(options, checked.guest, () => Promise.resolve()),
+    );
+    return checked;
+  }
+
+  async #switchReplicated(vm: string, options: Options, control: WorkflowControl): Promise<void> {
+    const { useCases, vms, queue, owed } = this.#site;
+    const senders = this.#senders;
     // A scheduled backup must not begin between its cycles.
     using _place = queue.reserve(vm, { kind: "capture", origin: "user" }, { keep: true });
     const { effects, guest } = await this.#explained(vm, async () => {
-      await this.#checkModes(vm, options);
+      await this.#checkModes(await senders.source(vm), options);
       senders.interrupt(vm);
       // Most changes are sent, and the earlier points merged, while the guest still runs.
       await senders.exclusively(vm, async () => {
         // An obstacle should not cost the earlier points.
-        if (senders.stateOf(await senders.source(vm)).last) await this.#checkRemote(vm, options);
+        const record = await senders.source(vm);
+        if (senders.stateOf(record).last) await this.#checkRemote(record, options);
         await senders.sync(vm, { control, keep: 0 });
         if (await this.#isVerified(vm)) return;
         const { found } = await senders.verify(vm, "resume", { control, keep: 0 });
         if (found.parts.length > 0) control.warn(`its replica ${differenceText(found)}`);
       }, control.signal);
-      const checked = await this.#checkRemote(vm, options);
+      const checked = await this.#checkRemote(await senders.source(vm), options);
       for (const doubt of checked.doubts) control.warn(doubt);
       return checked;
     });
@@ -247,22 +312,23 @@ export class Handovers {
   }
 
   /** Returns the guest that is to be suspended. A VM that is off moves as it is. */
-  async #checkModes(vm: string, options: Options): Promise<RuntimeFacts | undefined> {
+  async #checkModes({ vm, remote }: Replication, options: Options): Promise<RuntimeFacts | undefined> {
     const { suspend, no_replica, force, force_after } = options;
     if (!suspend && !no_replica) return undefined;
     if (suspend && (force || force_after)) {
       throw new VirtxError("invalid", "a guest that is suspended is not stopped by force");
     }
-    const { remote } = await this.#senders.source(vm);
     await requireLinkedServers(this.#remotes, remote, suspend ? "--suspend" : "--no-replica");
     const hasGuest = !OFF.includes(this.#site.vms.find(vm, VERB).runstate);
     return suspend && hasGuest ? await checkSuspension(this.#site, vm) : undefined;
   }
 
-  async #checkRemote(vm: string, options: Options): Promise<Checked> {
+  async #checkRemote(record: Replication, options: Options): Promise<Checked> {
     const site = this.#site;
-    const guest = await this.#checkModes(vm, options);
-    const { remote, generation, settings } = await this.#senders.source(vm);
+    const guest = await this.#checkModes(record, options);
+    const { vm, remote, generation, settings, isArmed } = record;
+    const hasPoint = isArmed && this.#senders.stateOf(record).last !== undefined;
+    const disks = hasPoint ? undefined : await announcedDisks(site, await sourceDisks(site, vm), settings);
     const link = await this.#remotes.link(remote);
     const xml = await sentDefinition(site, vm, await site.hypervisor.definition(vm));
     await requireUpgradedRemote(this.#remotes, remote, xml);
@@ -270,7 +336,7 @@ export class Handovers {
     const reported = await reportOf(site, vm, "fresh");
     const outcome = await link.call(
       `/vms/${vm}/check`,
-      { generation, settings, xml, keepsFirewall, reported, guest },
+      { generation, settings, xml, disks, keepsFirewall, reported, guest },
       Outcome,
     );
     const doubts = outcome.comparesFirewalls

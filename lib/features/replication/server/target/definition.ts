@@ -55,7 +55,7 @@ export interface LocalDefinition {
  */
 export async function planPromotion(
   site: Site,
-  store: ReplicaStore,
+  store: Pick<ReplicaStore, "definition">,
   { vm, settings, remote }: Replication,
   point: Point,
   given: { readonly [Key in "name" | "networks" | "isSwitchover"]?: Choices[Key] | undefined } & {

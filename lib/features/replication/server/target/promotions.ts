@@ -31,6 +31,7 @@ import {
 import { requireNoWeakening } from "../common/source_facts.ts";
 import { allocateThickDisks } from "./arriving_disks.ts";
 import { departureOf, localDefinition, planPromotion, type PromotionPlan, reversed } from "./definition.ts";
+import { type ForeseenTakeover, planFirstTakeover } from "./first_takeover.ts";
 import { requireCurrent } from "./receiver.ts";
 import { memoryMiBOf, requireAcceptsMemory, requireResumable } from "./arriving_memory.ts";
 import { finishResuming, hasNeverRun, type MovedDisk, undefine } from "./resumption.ts";
@@ -128,26 +129,22 @@ export class Promotions {
   async checkTakeover(
     remote: Remote,
     vm: string,
-    { generation, xml, settings, keepsFirewall, reported, guest }: z.DataOf<typeof TakeoverCheck>,
+    request: z.DataOf<typeof TakeoverCheck>,
   ): Promise<z.DataOf<typeof Outcome>> {
+    const { generation, xml, keepsFirewall, reported, guest } = request;
     return await this.#replicas.exclusively(vm, "check a switchover", async () => {
-      const record = await this.#site.replications.of(vm);
-      if (record?.remote !== remote.id) throw new VirtxError("conflict", "it has no replica of the VM yet");
-      requireCurrent(record, generation);
+      const stored = await this.#site.replications.of(vm);
+      if (stored?.remote === remote.id) requireCurrent(stored, generation);
       if (guest) requireAcceptsMemory(remote);
-      const { point, plan } = await this.#planTakeover(
-        { ...record, ...settings && { settings } },
-        undefined,
-        xml,
-      );
+      const { record, point, plan, sent } = await this.#foresee(remote, vm, stored, request);
       if (plan.hindrances.length > 0) throw new VirtxError("conflict", joined(plan.hindrances, "; "));
       if (keepsFirewall) requireNoWeakening(plan.losses);
       if (guest) {
-        const store = this.#replicas.store(vm);
-        await requireResumable(this.#site, guest, { sent: await store.definition(point), local: plan.xml });
-        await store.requirePool(point.disks[0]?.pool ?? remote.pool, memoryMiBOf(xml ?? plan.xml));
+        await requireResumable(this.#site, guest, { sent, local: plan.xml });
+        await this.#replicas.store(vm)
+          .requirePool(point.disks[0]?.pool ?? remote.pool, memoryMiBOf(xml ?? plan.xml));
       }
-      this.#replicas.announced.add(vm);
+      if (stored) this.#replicas.announced.add(vm);
       // The VM will ask its former cluster before it starts here.
       await this.#remotes.greet(remote).catch((error) => {
         throw new VirtxError("conflict", msg`it cannot reach this cluster: ${errorDetail(error)}`);
@@ -252,21 +249,46 @@ export class Promotions {
     id: string | undefined,
     latestXml?: string,
   ): Promise<{ point: Point; plan: PromotionPlan }> {
-    // A promotion deletes all other points, so only this cluster may decide on one.
-    if ((await this.#remotes.withId(record.remote))?.trashDays) {
-      throw new VirtxError(
-        "conflict",
-        msg`it keeps earlier points in a trash, which a switchover would delete; stop the VM, and run
-          [remote virtx replica promote] there`,
-      );
-    }
+    await this.#requireNoTrash(record.remote);
     const planned = await this.#plan(record, id, { isSwitchover: true, latestXml });
-    const { def } = parseDomainXml(await this.#replicas.store(record.vm).definition(planned.point));
-    if (!def.mappings?.length && !def.cloud_init_secret) return planned;
+    requirePortable(await this.#replicas.store(record.vm).definition(planned.point));
+    return planned;
+  }
+
+  /** Plans a takeover from the latest point, or else from what the first cycle will bring. */
+  async #foresee(
+    remote: Remote,
+    vm: string,
+    stored: Replication | undefined,
+    { generation, xml, settings, disks }: z.DataOf<typeof TakeoverCheck>,
+  ): Promise<ForeseenTakeover> {
+    const store = this.#replicas.store(vm);
+    const isOwn = stored?.remote === remote.id;
+    if (disks && xml !== undefined && settings && !(isOwn && (await store.read()).points.length > 0)) {
+      await this.#requireNoTrash(remote.id);
+      const foreseen = await planFirstTakeover(this.#site, store, remote, stored, {
+        vm,
+        generation,
+        xml,
+        settings,
+        disks,
+      });
+      requirePortable(xml);
+      return foreseen;
+    }
+    if (!isOwn) throw new VirtxError("conflict", "it has no replica of the VM yet");
+    const record = { ...stored, ...settings && { settings } };
+    const { point, plan } = await this.#planTakeover(record, undefined, xml);
+    return { record, point, plan, sent: await store.definition(point) };
+  }
+
+  /** A promotion deletes all other points, so only this cluster may decide on one. */
+  async #requireNoTrash(remote: string): Promise<void> {
+    if (!(await this.#remotes.withId(remote))?.trashDays) return;
     throw new VirtxError(
       "conflict",
-      msg`a remote cannot give a VM devices or secrets of this cluster; stop the VM, run
-        [virtx replica sync], and then [remote virtx replica promote] there`,
+      msg`it keeps earlier points in a trash, which a switchover would delete; stop the VM, and run
+        [remote virtx replica promote] there`,
     );
   }
 
@@ -487,4 +509,15 @@ export class Promotions {
     const [first, second] = await Promise.all([files.identity(one), files.identity(other)]);
     return first !== undefined && first.device === second?.device && first.inode === second.inode;
   }
+}
+
+/** @throws VirtxError conflict */
+function requirePortable(xml: string): void {
+  const { def } = parseDomainXml(xml);
+  if (!def.mappings?.length && !def.cloud_init_secret) return;
+  throw new VirtxError(
+    "conflict",
+    msg`a remote cannot give a VM devices or secrets of this cluster; stop the VM, run
+      [virtx replica sync], and then [remote virtx replica promote] there`,
+  );
 }

@@ -411,7 +411,8 @@ export function requireCurrent({ role, generation }: Replication, senders: numbe
   throw new VirtxError("conflict", why);
 }
 
-function requireDefinition(vm: string, content: Uint8Array): void {
+/** @throws VirtxError invalid */
+export function requireDefinition(vm: string, content: Uint8Array): void {
   try {
     if (content.length > BODY_MAX_BYTES) throw new Error("it is too large");
     const xml = new TextDecoder().decode(content);
