@@ -28,7 +28,7 @@ const Login = lazy(async () => (await others()).Login);
 const Vms = lazy(async () => (await others()).VmsScreen);
 const Vm = lazyWithSiteMap(async () => (await others()).VmScreen);
 const NewVm = lazyWithSiteMap<object>(async () => (await others()).NewVmScreen);
-const Hosts = lazy(async () => (await others()).HostsScreen);
+const Hosts = lazyWithSiteMap<object>(async () => (await others()).HostsScreen);
 const Host = lazyWithSiteMap(async () => (await others()).HostScreen);
 const Pool = lazy(async () => (await others()).PoolScreen);
 const Operations = lazy(async () => (await others()).OperationsScreen);
@@ -105,7 +105,9 @@ function screenAt(
   if (section === "more") return <More features={features} />;
   if (section === "operations") return <Operations />;
   if (section === "hosts") {
-    return uuid === "" ? <Hosts /> : <Host key={uuid} uuid={uuid} tab={tab} features={features} />;
+    return uuid === ""
+      ? <Hosts features={features} />
+      : <Host key={uuid} uuid={uuid} tab={tab} features={features} />;
   }
   if (section === "vms" && uuid === "new") return <NewVm features={features} />;
   if (section === "vms") {
@@ -193,7 +195,7 @@ function Shell({ section, features, children }: Parent & WithFeatures & { readon
             aria-current={path === section ? "page" : undefined}
           >
             <Icon name={icon} />
-            {path === "" && cluster.isTeam ? "Overview" : title}
+            {path === "" && (cluster.isTeam || cluster.isAlone) ? "Overview" : title}
             {path === "" && problemCount > 0 && (
               <span class="tally" title={counted(problemCount, "problem")} aria-hidden="true">
                 {problemCount}

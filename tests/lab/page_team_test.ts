@@ -40,7 +40,7 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     await button(page, "Create VM").click();
     await sees(page, "team=green");
     await button(page, "Shut down").waitFor();
-    const actions = button(page, "(Start|Migrate|More)").or(
+    const actions = button(page, "(Start|Move|More)").or(
       page.getByRole("link", { name: /New VM like|VNC console/ }),
     );
     assert.ok(await actions.count() >= 3);

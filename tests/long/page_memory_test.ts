@@ -51,7 +51,7 @@ Deno.test("an administrator sets and overrides memory limits in the browser", as
   });
 
   await ui.job("a VM migrates and starts there anyway", vmPath, async () => {
-    await ui.press("Migrate");
+    await ui.press("Move");
     await dialog.getByText("No other host can take it now.").waitFor();
     await dialog.getByLabel("Ignore memory limits").check();
     await ui.press("Migrate to virt2");

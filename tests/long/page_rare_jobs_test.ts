@@ -182,6 +182,7 @@ Deno.test("an administrator manages hosts, LUNs and appliances in the web UI", a
   });
 
   await ui.job("a host is invited, and a lost one is removed", "/ui/hosts", async () => {
+    await ui.press("Add a server");
     await ui.does("Add host");
     assert.match(await dialog.locator("samp").innerText(), /^virtxd join \S{20,} \S+$/);
     await ui.look("invitation");

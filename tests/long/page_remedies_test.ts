@@ -67,7 +67,8 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     await page.goto(`/ui/vms/${db}`);
     await sees(page, "It needs leases");
     await ui.press("More");
-    assert.equal(await button(page, "(Change h|H)igh availability").count(), 0);
+    assert.equal(await button(page, "Change high availability").count(), 0);
+    await page.getByRole("button", { name: /^High availability.*needs leases/, disabled: true }).waitFor();
   });
 
   await ui.job(
@@ -77,9 +78,10 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
       await ui.does("Change deletion protection");
       await sees(page.locator(".facts"), /^On$/);
       await cli.must("virtx snapshot create db first");
-      await openTab(page, "Snapshots");
+      await openTab(page, "Restore points");
+      await page.getByRole("link", { name: "Snapshots", exact: true }).click();
       await sees(page, "Deletion protection prevents a revert");
-      assert.equal(await button(page, "Revert").count(), 0);
+      await page.getByRole("button", { name: "Revert first", disabled: true }).waitFor();
       const { stderr } = await cli.sh("virtx vm delete db --yes");
       await ui.press("More");
       await button(page.locator(".menu"), "Delete").click();
@@ -161,6 +163,7 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
         "vm guest ssh-key --remove",
         "vm kill",
         "vm rescan",
+        "vm restart",
       ]);
       await (await control("host set")).click();
       await ui.fill({ "Which host?": "virt2" });

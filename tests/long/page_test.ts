@@ -132,7 +132,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
   );
 
   await step("mouse: the migration offers the best host, and both consoles follow the guest", async () => {
-    await button(page, "Migrate").click();
+    await button(page, "Move$").click();
     await dialog.getByRole("radio", { name: /virt3/ }).check();
     await browser.inspect(page, "migrate");
     await button(dialog, "Migrate to virt3").click();
@@ -183,7 +183,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
   await step("mouse: a restart brings the rest, and the consoles outlast it", async () => {
     await button(page, "More").click();
     await browser.inspect(page, "menu");
-    await button(page, "Restart").click();
+    await button(page.locator(".menu"), "Restart").click();
     await button(dialog, "Restart web1").click();
     await sees(page, "web1 was restarted");
     await until(
@@ -216,7 +216,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(page, '"total": 192');
     await button(page, "Create VM").click();
     await sees(page, "db1 was started");
-    await button(page, "Migrate").click();
+    await button(page, "Move$").click();
     await sees(dialog, "No other host can take it now");
     assert.equal(await dialog.getByText(/br7/).count(), 2);
     await browser.inspect(page, "refused");
@@ -360,7 +360,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
   await step("mouse: all VMs of a search are migrated and started, shut down, and forced off", async () => {
     await page.getByRole("searchbox").fill("web");
     await page.getByLabel("Select all").check();
-    await button(page, "Migrate").click();
+    await button(page, "Move$").click();
     await button(dialog, "Migrate 2 VMs").click();
     await sees(page, "2 VMs were migrated");
     await button(page, "Clear selection").click();

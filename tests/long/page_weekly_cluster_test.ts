@@ -193,6 +193,7 @@ Deno.test("an administrator adds a host in the web UI", async (t) => {
   const ui = new PageJobs(t, browser, page);
 
   await ui.job("add a host", "/ui/hosts", async () => {
+    await ui.press("Add a server");
     await ui.does("Add host");
     const command = joinCommand(await page.locator("dialog samp").innerText());
     await ui.press("Close");

@@ -12,7 +12,12 @@ export const START_FIELDS = {
   delay: "virtx.start-delay",
 } as const;
 
-const MOST = { [START_FIELDS.order]: 9_999, [START_FIELDS.delay]: 3_600 } as Readonly<Record<string, number>>;
+export const START_ORDER_MAX = 9_999;
+export const START_DELAY_MAX_S = 3_600;
+
+const MOST = { [START_FIELDS.order]: START_ORDER_MAX, [START_FIELDS.delay]: START_DELAY_MAX_S } as Readonly<
+  Record<string, number>
+>;
 
 /** When a VM starts. */
 export interface StartRule {

@@ -11,9 +11,10 @@ import type { Offer } from "../parts/list.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { stateWord } from "../parts/states.tsx";
 import { DeleteDialog } from "./delete_dialog.tsx";
-import { Confirmation, MigrateDialog } from "./dialogs.tsx";
+import { Confirmation, MigrateDialog, moveToPairedServer } from "./dialogs.tsx";
 import { changeEach, modernizeEach, SHUTDOWN_S } from "./requests.ts";
 import { hasProblem, isIsolated } from "../live/vm_problems.ts";
+import { pairedServers } from "../parts/paired_servers.ts";
 import { lacksLeases, NEEDS_LEASES } from "../live/leases.ts";
 import type { Selection } from "./bulk_forms.tsx";
 import { amount } from "../../cli/output/human.ts";
@@ -126,12 +127,12 @@ export const ACTIONS = {
     ),
   },
   migrate: {
-    label: "Migrate",
+    label: "Move",
     icon: "migrate",
     key: "m",
     command: ["migrate"],
     states: [running, paused, ...OFF],
-    run: (vms) => showDialog(() => <MigrateDialog vms={vms} />),
+    run: (vms) => cluster.isAlone ? moveToPairedServer(vms) : showDialog(() => <MigrateDialog vms={vms} />),
   },
   serial: {
     label: "Serial console",
@@ -148,6 +149,7 @@ export const ACTIONS = {
     command: ["edit"],
     states: [running, paused, ...OFF],
     tab: "edit",
+    bulkForm: async () => (await import("./bulk_edit.tsx")).edit,
   },
   restart: {
     label: "Restart",
@@ -320,18 +322,22 @@ export const ALL_ACTIONS: readonly Action[] = Object.values(ACTIONS);
 
 /** Whether the user could do it with so many VMs, if they were in the right state. */
 export function isAvailable({ tab, form, bulkForm, needsAdmin }: Action, count: number): boolean {
-  return !((tab || form && !bulkForm) && count > 1) && (!needsAdmin || cluster.may("admin"));
+  return !((tab || form) && !bulkForm && count > 1) && (!needsAdmin || cluster.may("admin"));
 }
 
 /** Those of the VMs with which an action is possible now. */
 export function targetsOf(action: Action, vms: readonly VmRow[]): readonly VmRow[] {
   if (!cluster.isLive || !isAvailable(action, vms.length)) return [];
-  if (action === ACTIONS.migrate && cluster.hosts.size < 2) return [];
+  if (action === ACTIONS.migrate && !hasDestination()) return [];
   if (action === ACTIONS.ha && lacksLeases()) return [];
   return vms.filter((vm) =>
     cluster.mayOperate(vm) && action.states.includes(vm.runstate) && !startObstacle(action, vm) &&
     action.suits?.(vm) !== false
   );
+}
+
+function hasDestination(): boolean {
+  return !cluster.isAlone || pairedServers().length > 0;
 }
 
 /** Why a VM that is off can certainly not start, as the end of a sentence. */
@@ -351,12 +357,15 @@ export function whyNot(action: Action, vms: readonly VmRow[]): string {
   const [vm] = vms;
   if (!cluster.isLive) return "the web UI is disconnected";
   if (!cluster.may("operator")) return "it needs the operator role";
-  if (action === ACTIONS.migrate && cluster.hosts.size < 2) return "there is no other host";
+  if (action.needsAdmin && !cluster.may("admin")) return "it needs the admin role";
+  if (action === ACTIONS.migrate && !hasDestination()) return "there is no other server";
   if (action === ACTIONS.ha && lacksLeases()) return NEEDS_LEASES;
   if (vm === undefined) return "select a VM first";
   if (!vms.some((one) => cluster.mayOperate(one))) return "your token is for other VMs";
   if (vms.length > 1) {
-    return action.tab ? "it is for one VM at a time" : "no selected VM is in a suitable state";
+    return !isAvailable(action, vms.length)
+      ? "it is for one VM at a time"
+      : "no selected VM is in a suitable state";
   }
   if (vm.runstate === Runstate.none) return "its state is unknown";
   return startObstacle(action, vm) ?? action.advice ?? `it is ${stateWord(vm.runstate)}`;
@@ -375,20 +384,27 @@ export function perform(action: Action, vms: readonly VmRow[]): void {
   const targets = targetsOf(action, vms);
   const [first] = targets;
   if (first === undefined) tell("info", `${action.label} is not possible: ${whyNot(action, vms)}.`);
-  else if (action.tab) go(`/ui/vms/${first.uuid}/${action.tab}`);
   else if (action.bulkForm && vms.length > 1) {
     const omitted = [...new Set(vms).difference(new Set(targets))];
     action.bulkForm().then((open) => open({ vms: targets, omitted })).catch((error) =>
       tell("bad", messageOf(error))
     );
-  } else if (action.form) {
+  } else if (action.tab) go(`/ui/vms/${first.uuid}/${action.tab}`);
+  else if (action.form) {
     action.form().then((open) => open(first)).catch((error) => tell("bad", messageOf(error)));
   } else action.run?.(targets, commandOf(action, targets));
 }
 
 /** An action as the button of a list. */
 export function offerOf(action: Action, vm: VmRow): Offer {
-  return { label: action.label, may: targetsOf(action, [vm]).length > 0, run: () => perform(action, [vm]) };
+  const may = targetsOf(action, [vm]).length > 0;
+  const isExplained = !may && cluster.isLive && cluster.mayOperate(vm) && isAvailable(action, 1);
+  return {
+    label: action.label,
+    may,
+    whyNot: isExplained && whyNot(action, [vm]),
+    run: () => perform(action, [vm]),
+  };
 }
 
 /** The shortcuts of all actions, for `useKeys`. */

@@ -25,7 +25,7 @@ import { changeEach, type Changes, namesOf } from "./requests.ts";
 import type { BatchItem } from "../../model/api.gen.ts";
 
 /** A dry run follows each pause in typing, and reads the storage for each VM. */
-const CHECKED_MAX = 25;
+export const CHECKED_MAX = 25;
 const REFUSALS_SHOWN = 3;
 
 export interface Selection {
@@ -165,7 +165,7 @@ export function reconnect(selection: Selection): void {
   });
 }
 
-function Members({ vms, omitted }: Selection): JSX.Element {
+export function Members({ vms, omitted }: Selection): JSX.Element {
   return (
     <>
       <p class="muted">{nameList(vms)}</p>

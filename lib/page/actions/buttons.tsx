@@ -3,15 +3,25 @@ import type { JSX } from "preact";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Icon } from "../parts/icon.tsx";
-import { type Action, ACTIONS, ALL_ACTIONS, isAvailable, perform, targetsOf, whyNot } from "./actions.tsx";
+import {
+  type Action,
+  ACTIONS,
+  ALL_ACTIONS,
+  isAvailable,
+  perform,
+  targetsOf,
+  whyNoStart,
+  whyNot,
+} from "./actions.tsx";
+import { usePairedServers } from "../parts/paired_servers.ts";
 import { useLeaseCheck } from "../live/leases.ts";
 import { Menu } from "../parts/menu.tsx";
 
-const { start, resume, screen, stop, migrate } = ACTIONS;
+const { start, resume, screen, stop, migrate, edit } = ACTIONS;
 
 /** The groups of the menu. An action that none of them names changes the VM's settings. */
 const GROUPS: Readonly<Record<string, readonly Action[]>> = {
-  "Power": [ACTIONS.startAnyway, ACTIONS.restart, ACTIONS.pause, ACTIONS.reset, ACTIONS.kill],
+  "Power": [start, ACTIONS.startAnyway, ACTIONS.restart, ACTIONS.pause, ACTIONS.reset, ACTIONS.kill],
   "Guest": [ACTIONS.serial, ACTIONS.agent, ACTIONS.isolate, ACTIONS.reconnect],
   "Copies": [ACTIONS.snapshot, ACTIONS.backup, ACTIONS.clone, ACTIONS.template, ACTIONS.exportOva],
   "Settings": [],
@@ -22,15 +32,24 @@ function groupOf(action: Action): string {
   return TITLES.find((title) => GROUPS[title]?.includes(action)) ?? "Settings";
 }
 
-/** The usual actions as buttons, and the others in a menu. Only what is possible has a button. */
+/** Whether nobody would look for an action that is not possible: it is done already, or is for clusters. */
+function isMoot(action: Action, vms: readonly VmRow[]): boolean {
+  if (action === start) return !vms.some(whyNoStart);
+  if (action === ACTIONS.ha) return cluster.isAlone;
+  return [resume, stop, ACTIONS.startAnyway, ACTIONS.reconnect].some((other) => other === action);
+}
+
+/** The usual actions as buttons. The menu has the others, and gives the reason for those that cannot work. */
 export function ActionButtons({ vms }: { readonly vms: readonly VmRow[] }) {
   useLeaseCheck();
+  usePairedServers();
   if (!vms.some((vm) => cluster.mayOperate(vm))) return null;
   const isPossible = (action: Action) => targetsOf(action, vms).length > 0;
-  const usual = ([start, resume, screen, stop, migrate] as readonly Action[]).filter(isPossible);
-  // Delete stays in the menu with its reason, or nobody would find out how to delete a VM that runs.
+  const usual: readonly Action[] = [start, resume, screen, stop, migrate, ...vms.length > 1 ? [edit] : []]
+    .filter(isPossible);
   const rest = ALL_ACTIONS.filter((one) =>
-    !usual.includes(one) && (isPossible(one) || one.advice && isAvailable(one, vms.length))
+    !usual.includes(one) &&
+    (isPossible(one) || isAvailable(one, vms.length) && !isMoot(one, vms))
   );
   return (
     <div class="row">

@@ -13,6 +13,8 @@ import { DialogButtons, Form } from "../parts/forms.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
 import { capitalised, stateWord } from "../parts/states.tsx";
 import { changeEach, migrationBody, namesOf } from "./requests.ts";
+import { pairing, usePairedServers } from "../parts/paired_servers.ts";
+import { Offers, take } from "../parts/offers.tsx";
 import { useMemoryOverride } from "./memory_override.tsx";
 import { advised } from "../parts/advice.tsx";
 
@@ -53,11 +55,16 @@ export function Confirmation(
   );
 }
 
+export function moveToPairedServer(vms: readonly VmRow[], server?: string): void {
+  take({ label: "Move", may: true, run: () => pairing.value?.move(vms, server) });
+}
+
 /** Shows what each host answers to a dry run, the best one first. Several VMs each go to their best host. */
 export function MigrateDialog({ vms }: Chosen) {
   const now = (vm: VmRow) => cluster.vms.get(vm.uuid) ?? vm;
   const only = vms.length === 1 && vms[0] ? now(vms[0]) : undefined;
   const override = useMemoryOverride();
+  const servers = usePairedServers();
   const { value: verdicts, error } = useJson(
     "POST /vms/{uuid}/runstate/migrate?dry_run=true",
     only && { uuid: only.uuid, body: { ...migrationBody(only, ""), ...override.body } },
@@ -77,7 +84,7 @@ export function MigrateDialog({ vms }: Chosen) {
     });
   };
   return (
-    <Dialog title={`Migrate ${namesOf(vms)}`}>
+    <Dialog title={`Move ${namesOf(vms)}`}>
       <Form submit={submit}>
         <Names vms={vms} />
         <p>
@@ -104,6 +111,18 @@ export function MigrateDialog({ vms }: Chosen) {
           </fieldset>
         )}
         {verdicts && !target && <Note tone="warn">No other host can take it now.</Note>}
+        {servers.length > 0 && (
+          <div class="row">
+            <span class="muted">Or out of the cluster:</span>
+            <Offers
+              offers={servers.map((name) => ({
+                label: `To ${name}`,
+                may: true,
+                run: () => moveToPairedServer(vms, name),
+              }))}
+            />
+          </div>
+        )}
         {override.checkbox(!only || lacksMemory)}
         <FoldedCommand
           words={[

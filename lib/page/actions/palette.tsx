@@ -3,6 +3,7 @@ import { useLayoutEffect, useState } from "preact/hooks";
 import { go, place } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
+import { addServer } from "../objects/add_server.tsx";
 import { tabsOf } from "../objects/tabs.tsx";
 import { commandText, vmWords } from "../parts/command_line.tsx";
 import { Dialog } from "../parts/dialog.tsx";
@@ -12,11 +13,12 @@ import { areKeysOn, switchKeys } from "../parts/keys.ts";
 import { isOffered, take } from "../parts/list.tsx";
 import { closeDialog } from "../parts/overlays.tsx";
 import type { Section } from "../parts/sections.ts";
-import { ALL_ACTIONS, commandOf, perform, targetsOf } from "./actions.tsx";
+import { ACTIONS, ALL_ACTIONS, commandOf, perform, targetsOf } from "./actions.tsx";
 import { useManualHits } from "./manual_hits.ts";
 import type { SearchHit } from "../manual/search.ts";
 import type { SiteMap, WithSiteMap } from "../parts/feature.ts";
 import type { SearchResult } from "../../model/api.gen.ts";
+import { usePairedServers } from "../parts/paired_servers.ts";
 import { useSearch } from "../live/search.ts";
 
 const SHOWN_MAX = 9;
@@ -52,7 +54,7 @@ function* entries(words: readonly string[], siteMap: SiteMap): Generator<Entry> 
   const shown = cluster.vms.get(place.value.pathname.split("/")[3] ?? "");
   if (shown) yield* actionsOf(shown);
   if (cluster.may("operator")) yield link("plus", "Create a new VM", "vms/new", "vm", "create");
-  yield link("cluster", "Cluster", "", "cluster", "status");
+  yield link("cluster", cluster.isAlone ? "Overview" : "Cluster", "", "cluster", "status");
   yield link("vm", "VMs", "vms", "vm", "list");
   yield link("host", "Hosts", "hosts", "host", "list");
   yield link("operations", "Operations", "operations", "operation", "list");
@@ -65,10 +67,19 @@ function* entries(words: readonly string[], siteMap: SiteMap): Generator<Entry> 
   if (cluster.may("operator")) {
     yield { ...link("plus", "Import a VM", "vms?import=1", "vm", "import-ova"), keywords: "OVA VMDK disk" };
   }
+  yield {
+    ...link("start", "Start order", "vms?view=start-order"),
+    keywords: "autostart boot shutdown delay",
+  };
+  const adding = addServer(siteMap);
+  if (isOffered(adding)) {
+    const keywords = "host node cluster join pair second remote vault";
+    yield { icon: "plus", title: adding.label, keywords, words: () => [], run: () => take(adding) };
+  }
   yield link("alert", "Problems", "", "problem", "list");
   for (const section of siteMap.sections) yield* entriesOf(section, siteMap);
   // 10,000 VMs have too many actions to try them all at each key.
-  const labels = [...ALL_ACTIONS.map(({ label }) => label), ...SETTINGS_TABS.flat(), "of"];
+  const labels = [...ALL_ACTIONS.map(({ label }) => label), "migrate", ...SETTINGS_TABS.flat(), "of"];
   const ofName = words.filter((word) => !labels.some((label) => label.toLowerCase().includes(word)));
   for (const vm of cluster.vmsByName) {
     if (vm !== shown && ofName.every((word) => vm.name.toLowerCase().includes(word))) yield* actionsOf(vm);
@@ -102,6 +113,7 @@ function* actionsOf(vm: VmRow): Generator<Entry> {
     yield {
       icon: action.icon,
       title,
+      keywords: action === ACTIONS.migrate ? "migrate" : "",
       words: () => commandOf(action, [vm]),
       run: () => perform(action, [vm]),
     };
@@ -160,6 +172,7 @@ function manualEntry({ title, url }: SearchHit): Entry {
 
 /** Finds objects, actions and pages of the manual by a few letters, and teaches their commands. */
 export function Palette({ siteMap }: WithSiteMap) {
+  usePairedServers();
   // What was found stays until the user types again. News must not change what Enter does.
   const [{ text, matches, at }, setState] = useState(() => ({ text: "", matches: find("", siteMap), at: 0 }));
   // The hosts' results and the manual's pages arrive later, so they come last.

@@ -54,6 +54,11 @@ class Cluster {
     return this.link.state === "live";
   }
 
+  /** Whether it is a single host, which has no use for the parts of a cluster. */
+  get isAlone(): boolean {
+    return this.hosts.size < 2;
+  }
+
   /** The time by the host's clock. */
   get now(): number {
     return Date.now() + (this.link.skewMs ?? 0);

@@ -18,6 +18,8 @@ import type { FeatureTabs, SiteMap, Tab, WithSiteMap } from "../parts/feature.ts
 import { inserted } from "../../std/inserted.ts";
 import { useState } from "preact/hooks";
 import { ask } from "../live/api.ts";
+import { lacksLeases, useLeaseCheck } from "../live/leases.ts";
+import { pairing } from "../parts/paired_servers.ts";
 import { cluster } from "../live/store.ts";
 
 const TABS: readonly Tab[] = [
@@ -90,11 +92,14 @@ const TABS: readonly Tab[] = [
 ];
 
 export function siteMapOf(sections: readonly Section[], features: readonly FeatureTabs[]): SiteMap {
+  pairing.set(features.find(({ pairedServers }) => pairedServers)?.pairedServers);
   return {
     sections,
     tabs: inserted(TABS, features.flatMap(({ tabs = [] }) => tabs), ({ path }) => path),
     vmTabs: features.flatMap(({ vmTabs = [] }) => vmTabs),
     vmTiles: features.flatMap(({ vmTiles = [] }) => vmTiles),
+    pointSources: features.flatMap(({ pointSources = [] }) => pointSources),
+    serverKinds: features.flatMap(({ serverKinds = [] }) => serverKinds),
     createOffers: features.flatMap(({ createOffers = [] }) => createOffers),
     hostCards: features.flatMap(({ hostCards = [] }) => hostCards),
     hostTabs: features.flatMap(({ hostTabs = [] }) => hostTabs),
@@ -145,6 +150,10 @@ export function SectionScreen(
 
 /** All sections, also those that are folded or do not fit into a phone's navigation bar. */
 export function MoreScreen({ siteMap }: WithSiteMap): JSX.Element {
+  useLeaseCheck(cluster.isAlone);
+  // With leases, a single host restarts the guests that crash.
+  const isOfUse = ({ isForClusters }: Section): boolean =>
+    !(isForClusters && cluster.isAlone && lacksLeases());
   return (
     <>
       <Heading title="More" />
@@ -155,11 +164,16 @@ export function MoreScreen({ siteMap }: WithSiteMap): JSX.Element {
             <span>{twoLines("Hosts", "Where the VMs run")}</span>
           </a>
         )}
-        {siteMap.sections.filter(maySee).map((section) => (
+        {siteMap.sections.filter(maySee).filter(isOfUse).map((section) => (
           <a key={section.path} href={`/ui/${section.path}`}>
             <Icon name={section.icon} />
             <span>
-              {twoLines(section.title, tabsOf(section, siteMap).map(({ title }) => title).join(" · "))}
+              {twoLines(
+                section.title,
+                tabsOf(section, siteMap).map(({ title }) =>
+                  title
+                ).join(" · "),
+              )}
             </span>
           </a>
         ))}

@@ -3,6 +3,7 @@ import type { ComponentChildren, FunctionComponent } from "preact";
 import type { ClusterProblem } from "../../model/api.gen.ts";
 import type { Positioned } from "../../std/inserted.ts";
 import type { HostRow, VmRow } from "../live/messages.ts";
+import type { FoundPoints } from "./restore_point.ts";
 import type { Offer } from "./list.tsx";
 import type { Foldable, Need, Section } from "./sections.ts";
 import type { RemedyControls } from "./remedy_control.ts";
@@ -50,6 +51,11 @@ export interface FeatureTabs {
   readonly vmTabs?: readonly VmTab[];
   /** Tiles of a VM's health, on its overview. */
   readonly vmTiles?: readonly FunctionComponent<VmTabProps>[];
+  /** Its kinds of a VM's restore points. */
+  readonly pointSources?: readonly PointSource[];
+  /** What "Add a server" offers beside a host of this cluster. */
+  readonly serverKinds?: readonly ServerKind[];
+  readonly pairedServers?: PairedServers;
   /** Other ways to get a VM than the form of "Create". */
   readonly createOffers?: readonly CreateOffer[];
   /** They follow the details on a host's overview. */
@@ -61,6 +67,24 @@ export interface FeatureTabs {
 
 export interface CreateOffer extends Offer {
   readonly hint: string;
+}
+
+/** A hook that lists a VM's restore points of one kind. Each loads by itself, since some take long. */
+export type PointSource = (props: VmTabProps) => FoundPoints;
+
+export interface ServerKind {
+  readonly title: string;
+  /** What the site gains by it, and what that takes, in sentences. */
+  readonly gives: string;
+  readonly needs: string;
+  readonly offers: readonly Offer[];
+}
+
+/** The servers outside the cluster to which VMs can move. */
+export interface PairedServers {
+  readonly names: (signal: AbortSignal) => Promise<readonly string[]>;
+  /** Opens the form of a move. @param server the one that it proposes */
+  readonly move: (vms: readonly VmRow[], server?: string) => Promise<void>;
 }
 
 /** A cluster-wide screen. Its section's tabs, "More" and the palette all come from these. */
@@ -93,6 +117,8 @@ export interface VmTab {
   readonly Screen: FunctionComponent<VmTabProps>;
   /** Makes it the lower part of that tab of the core. Its own URL then shows that tab. */
   readonly within?: "network" | "activity";
+  /** Makes it a view of the tab "Restore points", for managing one kind of them. */
+  readonly isRestoreView?: boolean;
   readonly needs?: Need;
 }
 
@@ -109,6 +135,8 @@ export interface SiteMap {
   readonly tabs: readonly Tab[];
   readonly vmTabs: readonly VmTab[];
   readonly vmTiles: readonly FunctionComponent<VmTabProps>[];
+  readonly pointSources: readonly PointSource[];
+  readonly serverKinds: readonly ServerKind[];
   readonly createOffers: readonly CreateOffer[];
   readonly hostCards: readonly HostPart[];
   readonly hostTabs: readonly HostTab[];

@@ -34,6 +34,12 @@ interface Place {
   readonly filesystem: string;
 }
 
+/** Why an operator may not read the files of a VM, as the end of a sentence. */
+export function whyNoFiles(): string | undefined {
+  const may = cluster.may("admin") || cluster.link.user?.scope?.file_restore;
+  return may ? undefined : "it needs the admin role, or a scope that allows it";
+}
+
 /** Lets the user walk through the guest's directories, and download from them. */
 export function browseFiles(source: FileSource): void {
   showDialog(() => <FileBrowser {...source} />);

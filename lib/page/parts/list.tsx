@@ -6,7 +6,7 @@ import { Card, Note, type Parent } from "./basics.tsx";
 import { advised } from "./advice.tsx";
 import { claimWantedOffer } from "./wanted_offer.ts";
 import { Menu } from "./menu.tsx";
-import { isOffered, type Offer, Offers, take } from "./offers.tsx";
+import { isOffered, isShown, type Offer, Offers, take } from "./offers.tsx";
 
 export { isOffered, type Offer, Offers, take };
 
@@ -64,7 +64,7 @@ export function List<Row>(props: ListProps<Row>): JSX.Element {
         </div>
       )
       : content;
-  const hasActions = shown.some(({ offers }) => offers.some(isOffered));
+  const hasActions = shown.some(({ offers }) => offers.some(isShown));
   useEffect(() => {
     const offer = claimWantedOffer(({ label, row }) => {
       const [only, other] = rows?.filter((one) => id(one) === row || name(one) === row) ?? [];
@@ -171,7 +171,7 @@ function OffersWithMenu(
     readonly of?: string;
   },
 ): JSX.Element {
-  const minor = offers.filter((offer) => offer.isMinor && isOffered(offer));
+  const minor = offers.filter((offer) => offer.isMinor && isShown(offer));
   if (minor.length === 0) return <Offers offers={offers} {...row} />;
   return (
     <div class="row with-menu">
@@ -183,9 +183,11 @@ function OffersWithMenu(
             type="button"
             class={offer.isDangerous ? "risky" : ""}
             aria-label={row.of && `${offer.label} ${row.of}`}
+            disabled={!isOffered(offer)}
             onClick={() => take(offer)}
           >
             {offer.label}
+            {offer.whyNot && <small>{offer.whyNot}</small>}
           </button>
         ))}
       </Menu>

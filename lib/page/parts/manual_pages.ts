@@ -11,6 +11,7 @@ export const MANUAL_PAGES: Readonly<Record<string, string>> = {
   "vms/options": "vms/hardware",
   "vms/cloud-init": "vms/images-cloud-init",
   "vms/disks": "vms/hotplug-resize",
+  "vms/restore-points": "vms/restore",
   "vms/snapshots": "vms/snapshots",
   "vms/backups": "vms/backups",
   "vms/firewall": "cluster/firewall",

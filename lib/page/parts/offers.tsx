@@ -10,6 +10,8 @@ export interface Offer {
   readonly label: string;
   /** The role that it needs, or whether this user may do it. */
   readonly may: Role | boolean;
+  /** With this, a button that is not offered is disabled instead of hidden. It is the end of a sentence. */
+  readonly whyNot?: string | false | undefined;
   /** Set if it stores a secret or a login, which only a secured cluster does. */
   readonly needsSecured?: true;
   /** Usually opens a form. A rejection is shown. */
@@ -25,8 +27,14 @@ export function isOffered({ may, needsSecured }: Pick<Offer, "may" | "needsSecur
   return cluster.isLive && (typeof may === "boolean" ? may : cluster.may(may));
 }
 
+/** Whether it has a button, which may be disabled. */
+export function isShown(offer: Offer): boolean {
+  return isOffered(offer) || !!offer.whyNot;
+}
+
 /** Runs an offer, and shows why it fails. */
-export function take({ run }: Offer): void {
+export function take({ run, whyNot, label }: Offer): void {
+  if (whyNot) return tell("info", `${label} is not possible: ${whyNot}.`);
   Promise.resolve(run()).catch((error) => tell("bad", messageOf(error)));
 }
 
@@ -36,12 +44,14 @@ export function Offers(
 ): JSX.Element {
   return (
     <div class="row">
-      {offers.filter(isOffered).map((offer) => (
+      {offers.filter(isShown).map((offer) => (
         <button
           key={offer.label}
           type="button"
           class={`${of === undefined ? "" : "quiet"} ${offer.isDangerous ? "risky" : ""}`}
           aria-label={of && `${offer.label} ${of}`}
+          aria-disabled={!!offer.whyNot}
+          title={offer.whyNot || undefined}
           onClick={() => take(offer)}
         >
           {offer.label}

@@ -17,6 +17,8 @@ export interface Foldable {
   readonly isUsed?: (signal: AbortSignal) => Promise<boolean>;
   /** Set if a team has little to do there. */
   readonly isFoldedForTeams?: boolean;
+  /** Set if a single host has little use for it. */
+  readonly isForClusters?: boolean;
 }
 
 /** An entry of the main navigation. */
@@ -58,7 +60,9 @@ export function useUnfolded<Entry extends Foldable>(
     (signal) =>
       Promise.all(asked.map(async ({ path, isUsed }) => await isUsed?.(signal).catch(() => true) && path)),
   );
-  return entries.filter(({ path, isUsed, isFoldedForTeams }) =>
-    path === current || !(isFoldedForTeams && cluster.isTeam) && (!isUsed || used?.includes(path))
+  return entries.filter(({ path, isUsed, isFoldedForTeams, isForClusters }) =>
+    path === current ||
+    !(isFoldedForTeams && cluster.isTeam || isForClusters && cluster.isAlone) &&
+      (!isUsed || used?.includes(path))
   );
 }

@@ -80,13 +80,19 @@ export function CapacityCard(): JSX.Element {
           </p>
         )}
         <div class="what-if">
+          {!cluster.isAlone && (
+            <Field
+              label="If the cluster loses"
+              options={[...ANY_HOSTS, ...cluster.hostsByName.map(({ uuid, name }) => [uuid, name] as const)]}
+              value={lose}
+              set={setLose}
+            />
+          )}
           <Field
-            label="If the cluster loses"
-            options={[...ANY_HOSTS, ...cluster.hostsByName.map(({ uuid, name }) => [uuid, name] as const)]}
-            value={lose}
-            set={setLose}
+            label={cluster.isAlone ? "If it gets new VMs" : "And gets new VMs"}
+            placeholder="How many"
+            {...entry("count")}
           />
-          <Field label="And gets new VMs" placeholder="How many" {...entry("count")} />
           <Field label="vCPUs of each" {...entry("vcpus")} />
           <SizeField label="Memory of each" {...entry("memory")} />
         </div>

@@ -16,7 +16,7 @@ import { capitalised, HostLink } from "../parts/states.tsx";
 import { Tile } from "../parts/tile.tsx";
 import { UserName } from "../parts/user_name.tsx";
 import { Checklist, useFirstSteps } from "./checklist.tsx";
-import { lazy } from "../parts/lazy.tsx";
+import { lazy, loadStyles } from "../parts/lazy.tsx";
 import { ownProblems } from "../live/problems.ts";
 import { CreateButton, FirstVm, LatestOperations } from "./home_parts.tsx";
 import { HostTable, useLoads } from "./host_table.tsx";
@@ -33,7 +33,9 @@ const BUSY = 0.9;
 const FULL = 0.9;
 const INACTIVE = SERVICE_STATES.filter((state) => state !== "active");
 
-const ClusterLoad = lazy(async () => (await import("./home_details.ts")).ClusterLoad);
+const ClusterLoad = lazy(async () =>
+  (await Promise.all([import("./home_details.ts"), loadStyles("others.css")]))[0].ClusterLoad
+);
 
 /** The first screen: whether all is well, and what is going on. */
 export function ClusterScreen({ features }: WithFeatures): JSX.Element {
@@ -66,18 +68,20 @@ export function ClusterScreen({ features }: WithFeatures): JSX.Element {
   const concerns = [...vmConcerns(states), ...hostConcerns(busy, statuses, settings)];
   return (
     <>
-      <Heading title="Cluster">
+      <Heading title={cluster.isAlone ? "Overview" : "Cluster"}>
         <CreateButton />
       </Heading>
       <Problems problems={problems} concerns={concerns} />
       <div class="card tiles">
-        <Tile
-          path="/ui/hosts"
-          title="Hosts active"
-          value={counts?.active}
-          of={hosts.length}
-          warning={counts && hostCountPhrases(counts, INACTIVE).join(", ")}
-        />
+        {!cluster.isAlone && (
+          <Tile
+            path="/ui/hosts"
+            title="Hosts active"
+            value={counts?.active}
+            of={hosts.length}
+            warning={counts && hostCountPhrases(counts, INACTIVE).join(", ")}
+          />
+        )}
         <Tile path="/ui/vms" title="VMs running" value={running} of={cluster.vms.size} />
         <Tile path="/ui/hosts" title="Memory left for VMs" value={amount(left)} of={amount(total)} />
         <StorageTile />

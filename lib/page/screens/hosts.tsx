@@ -12,7 +12,8 @@ import { searchPath } from "../live/location.ts";
 import { useHostStatuses } from "../live/host_statuses.ts";
 import type { HostRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
-import { ADD_HOST, cordonOffer, hostOffers, uncordonOffer } from "../objects/hosts.tsx";
+import { addServer } from "../objects/add_server.tsx";
+import { cordonOffer, hostOffers, uncordonOffer } from "../objects/hosts.tsx";
 import { Mappings } from "../objects/mappings.tsx";
 import type { WithSiteMap } from "../parts/feature.ts";
 import { Ago, Card, Empty, Heading, Note } from "../parts/basics.tsx";
@@ -32,12 +33,12 @@ import { advised } from "../parts/advice.tsx";
 const VMS_MAX = 8;
 
 /** All hosts. */
-export function HostsScreen() {
+export function HostsScreen({ siteMap }: WithSiteMap) {
   const seesAll = maySee({ needs: "all VMs" });
   return (
     <>
       <Heading title="Hosts" beside={<span class="muted">{counted(cluster.hosts.size, "host")}</span>}>
-        <Offers offers={[REBALANCE, ROLLING_REBOOT, ...cluster.link.isInsecure ? [] : [ADD_HOST]]} />
+        <Offers offers={[...cluster.isAlone ? [] : [REBALANCE, ROLLING_REBOOT], addServer(siteMap)]} />
       </Heading>
       {seesAll && <RollingRebootCard />}
       <div class="card">
@@ -82,7 +83,7 @@ export function HostScreen(
         <Offers
           offers={[
             ...hostOffers(host),
-            ...all ? [settings?.cordon ? uncordonOffer(host) : cordonOffer(host)] : [],
+            ...settings?.cordon ? [uncordonOffer(host)] : all && !cluster.isAlone ? [cordonOffer(host)] : [],
           ]}
         />
         {all && (

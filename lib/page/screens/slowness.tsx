@@ -3,6 +3,7 @@
 import { Fragment, type JSX } from "preact";
 import type { Bottleneck, BusyNeighbour, VmBottlenecks } from "../../model/api.gen.ts";
 import { ACTIONS, offerOf } from "../actions/actions.tsx";
+import { cluster } from "../live/store.ts";
 import { go } from "../live/location.ts";
 import type { VmRow } from "../live/messages.ts";
 import { Card } from "../parts/basics.tsx";
@@ -80,7 +81,7 @@ function offersFor(vm: VmRow, { kind, path, mac }: Bottleneck): readonly Offer[]
     { ...offerOf(ACTIONS.edit, vm), label, run: () => go(partPath(vm.uuid, "hardware", part)) },
   ];
   if (kind === "cpu_wait" || kind === "host_memory") {
-    return [{ ...offerOf(ACTIONS.migrate, vm), label: "Move to another host" }];
+    return cluster.isAlone ? [] : [{ ...offerOf(ACTIONS.migrate, vm), label: "Move to another host" }];
   }
   if (kind === "cpu_limit") return edit("Change the limit", "cpu");
   if (kind === "cpu_busy") return edit("Add vCPUs", "cpu");

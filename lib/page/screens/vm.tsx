@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Runstate } from "../../model/enums.ts";
-import { keysFor, whyNoStart } from "../actions/actions.tsx";
+import { ACTIONS, keysFor, offerOf, whyNoStart } from "../actions/actions.tsx";
 import { ActionButtons } from "../actions/buttons.tsx";
 import { readVm } from "../actions/definitions.ts";
 import { isAwaited } from "../actions/requests.ts";
@@ -10,6 +10,7 @@ import { AuditLink } from "../parts/audit_link.tsx";
 import { Empty, Heading, Note } from "../parts/basics.tsx";
 import { useKeys } from "../parts/keys.ts";
 import { lazy } from "../parts/lazy.tsx";
+import { take } from "../parts/offers.tsx";
 import { maySee } from "../parts/sections.ts";
 import { HostLink } from "../parts/states.tsx";
 import { activityOf, VmState } from "../parts/vm_state.tsx";
@@ -36,6 +37,7 @@ const Settings = lazy(async () => (await hardware()).Settings);
 const PartForm = lazy(async () => (await import("./part_form.tsx")).PartForm);
 const Options = lazy(async () => (await import("./vm_settings.tsx")).OptionsForm);
 const CloudInit = lazy(async () => (await import("./vm_settings.tsx")).CloudInitForm);
+const RestorePoints = lazy(async () => (await import("./restore_points.tsx")).RestorePoints);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
 
 /** The forms that have a URL of their own, and the tabs that lead to them. */
@@ -44,6 +46,8 @@ const FORMS = [
   { path: "options", tab: "settings", Form: Options },
   { path: "cloud-init", tab: "settings", Form: CloudInit },
 ] as const;
+
+const RESTORE_TAB = "restore-points";
 
 /** Former tabs, whose links still work. */
 const MERGED_TABS = new Map([["disks", "hardware"], ["operations", "activity"]]);
@@ -68,7 +72,7 @@ export function VmScreen(
       <>
         <Heading title={cluster.otherNames.get(uuid) ?? "No such VM"} above={above} />
         <Empty icon="vm" title="VM not found">
-          <p>It may have been deleted, or be on a host that you may not see.</p>
+          <p>It may have been deleted, have moved to another server, or be on a host that you may not see.</p>
           <AuditLink vm={uuid}>See what happened to it</AuditLink>
         </Empty>
       </>
@@ -78,13 +82,20 @@ export function VmScreen(
   const form = FORMS.find((one) => one.path === path);
   const ofFeatures = siteMap.vmTabs.filter(maySee);
   const featureTab = ofFeatures.find((one) => one.path === path);
-  const tab = form?.tab ?? featureTab?.within ?? MERGED_TABS.get(path) ?? path;
+  const restoreViews = [
+    { path: RESTORE_TAB, title: "All" },
+    { path: "snapshots", title: "Snapshots" },
+    ...ofFeatures.filter(({ isRestoreView }) => isRestoreView),
+  ];
+  const tab = restoreViews.some((view) => view.path === path)
+    ? RESTORE_TAB
+    : form?.tab ?? featureTab?.within ?? MERGED_TABS.get(path) ?? path;
   const tabs = [
     { path: "", title: "Overview" },
     { path: "hardware", title: "Hardware" },
     { path: "network", title: "Network" },
-    { path: "snapshots", title: "Snapshots" },
-    ...ofFeatures.filter(({ within }) => !within),
+    { path: RESTORE_TAB, title: "Restore points" },
+    ...ofFeatures.filter(({ within, isRestoreView }) => !within && !isRestoreView),
     { path: "activity", title: "Activity" },
     { path: "settings", title: "Settings" },
   ];
@@ -95,6 +106,7 @@ export function VmScreen(
     .find(({ code, subject }) => code === "replica_promoted" && subject.uuid === uuid);
   const startObstacle = !promotion && whyNoStart(vm);
   const pending = ["", "hardware", "network", "settings"].includes(path) && !part && value?.pending || [];
+  const restart = offerOf(ACTIONS.restart, vm);
   const content = (): ComponentChildren => {
     if (form && cluster.mayOperate(vm)) return <form.Form vm={vm} latest={value} />;
     if (part) {
@@ -103,7 +115,8 @@ export function VmScreen(
     if (tab === "hardware") return value && <Hardware vm={vm} read={value} />;
     if (tab === "network") return value && <Network vm={vm} read={value} isolation={isolation?.state} />;
     if (tab === "settings") return value && <Settings vm={vm} read={value} />;
-    if (tab === "snapshots") return <Snapshots vm={vm} isProtected={isProtected} />;
+    if (path === RESTORE_TAB) return <RestorePoints vm={vm} isProtected={isProtected} siteMap={siteMap} />;
+    if (path === "snapshots") return <Snapshots vm={vm} isProtected={isProtected} />;
     if (tab === "activity") return <VmOperations uuid={uuid} />;
     if (featureTab) return <featureTab.Screen vm={vm} isProtected={isProtected} isIsolated={isIsolated} />;
     return value && <Overview row={vm} vm={value} siteMap={siteMap} />;
@@ -116,9 +129,11 @@ export function VmScreen(
         beside={
           <span class="row" role="status">
             <VmState vm={vm} />
-            <span class="muted">
-              on <HostLink uuid={vm.host} />
-            </span>
+            {!cluster.isAlone && (
+              <span class="muted">
+                on <HostLink uuid={vm.host} />
+              </span>
+            )}
             {activity && <span class="activity">{activity}</span>}
           </span>
         }
@@ -162,8 +177,24 @@ export function VmScreen(
       )}
       {pending.length > 0 && (
         <Note tone="warn">
-          These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.
+          These changes wait for its next start: {pending.map(({ what }) => what).join("; ")}.{" "}
+          {restart.may && (
+            <button type="button" class="remedy" onClick={() => take(restart)}>Restart now</button>
+          )}
         </Note>
+      )}
+      {tab === RESTORE_TAB && (
+        <nav class="segments views" aria-label="Kinds of restore points">
+          {restoreViews.map((view) => (
+            <a
+              key={view.path}
+              href={`/ui/vms/${uuid}/${view.path}`}
+              aria-current={view.path === path ? "page" : undefined}
+            >
+              {view.title}
+            </a>
+          ))}
+        </nav>
       )}
       {content()}
       {ofFeatures.filter(({ within }) => within === tab && !part).map(({ path, Screen }) => (

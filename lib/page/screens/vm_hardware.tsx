@@ -18,15 +18,16 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { twoLines } from "../objects/common.tsx";
 import { Icon, type IconName } from "../parts/icon.tsx";
-import { List, type Offer } from "../parts/list.tsx";
+import { List, type Offer, take } from "../parts/list.tsx";
 import { Badge, capitalised } from "../parts/states.tsx";
 import { cloudInitGroups } from "../settings/cloud_init.ts";
 import { diskPart, nicPart, partPath, partsOf } from "../settings/hardware_parts.ts";
+import { partOfChange } from "../settings/pending_parts.ts";
 import type { SettingGroup } from "../settings/setting.ts";
 import { groupsInScope } from "../settings/team_settings.ts";
 import { nicTitle } from "./form_parts.tsx";
 import { diskOffers, storageOffers } from "./vm_disks.tsx";
-import type { VmIsolation } from "../../model/api.gen.ts";
+import type { PendingChange, VmIsolation } from "../../model/api.gen.ts";
 
 interface Props {
   readonly vm: VmRow;
@@ -35,6 +36,8 @@ interface Props {
 
 interface PartRow {
   readonly id: string;
+  /** The name of its part, if that is not its ID. */
+  readonly part?: string;
   readonly icon: IconName;
   readonly name: string;
   readonly summary: ComponentChildren;
@@ -52,13 +55,14 @@ function phrases(...all: readonly (string | false | 0 | undefined)[]): string {
 }
 
 function PartList(
-  { title, rows, actions, error }: {
+  { vm, read: { pending = [] }, title, rows, actions, error }: Props & {
     readonly title: string;
     readonly rows: readonly PartRow[];
     readonly actions: readonly Offer[];
     readonly error?: string | undefined;
   },
 ): JSX.Element {
+  const waiting = Map.groupBy(pending, partOfChange);
   return (
     <List
       title={title}
@@ -75,12 +79,34 @@ function PartList(
             {name}
           </span>
         )],
-        ["Configuration", ({ summary, details }) => twoLines(summary, details)],
+        ["Configuration", ({ id, part = id, summary, details }) => (
+          <>
+            {twoLines(summary, details)}
+            <PendingMark vm={vm} changes={waiting.get(part)} />
+          </>
+        )],
         rows.some(({ use }) => use) && ["Now", ({ use }) => use],
       ]}
       actions={actions}
       rowActions={({ offers }) => offers}
     />
+  );
+}
+
+/** Says that a row shows what the guest only gets at its next start. */
+function PendingMark(
+  { vm, changes }: { readonly vm: VmRow; readonly changes: readonly PendingChange[] | undefined },
+): JSX.Element | null {
+  if (changes === undefined) return null;
+  const restart = offerOf(ACTIONS.restart, vm);
+  return (
+    <p class="row pending">
+      <Badge tone="warn" text="pending" />
+      <span>{capitalised(changes.map(({ what }) => what).join("; "))}</span>
+      {restart.may && (
+        <button type="button" class="remedy" onClick={() => take(restart)}>Restart to apply</button>
+      )}
+    </p>
   );
 }
 
@@ -99,6 +125,7 @@ export function Hardware({ vm, read }: Props): JSX.Element {
       const summary = path ? "In a CD drive" : "Empty";
       return {
         id: `cd ${at}`,
+        part: diskPart(disk),
         icon: "disc",
         name: fileName(path) || "CD drive",
         summary,
@@ -111,7 +138,7 @@ export function Hardware({ vm, read }: Props): JSX.Element {
     const [reads, writes] = [requestsText(requests, "read"), requestsText(requests, "write")];
     const size = space?.size ?? disk.size;
     return {
-      id: path,
+      id: diskPart(disk),
       icon: "storage",
       name: label ?? fileName(path),
       summary: phrases(
@@ -184,6 +211,8 @@ export function Hardware({ vm, read }: Props): JSX.Element {
   ];
   return (
     <PartList
+      vm={vm}
+      read={read}
       title="Devices"
       rows={rows}
       error={error}
@@ -201,7 +230,7 @@ export function Hardware({ vm, read }: Props): JSX.Element {
 
 function nicRow(vm: VmRow, tab: string, net: Net, at: number): PartRow {
   return {
-    id: net.mac,
+    id: nicPart(net),
     icon: "network",
     name: net.label ?? `NIC ${at + 1}`,
     summary: nicTitle(net),
@@ -211,8 +240,9 @@ function nicRow(vm: VmRow, tab: string, net: Net, at: number): PartRow {
 }
 
 export function Network(
-  { vm, read: { def }, isolation }: Props & { readonly isolation: VmIsolation["state"] | undefined },
+  { vm, read, isolation }: Props & { readonly isolation: VmIsolation["state"] | undefined },
 ): JSX.Element {
+  const { def } = read;
   const isRunning = vm.runstate === Runstate.running;
   const guest = useListed("GET /vms/{uuid}/guest", isRunning ? { uuid: vm.uuid } : undefined).value;
   const rows = def.nets.map((net, at) => ({
@@ -230,6 +260,8 @@ export function Network(
   }));
   return (
     <PartList
+      vm={vm}
+      read={read}
       title="NICs"
       rows={rows}
       actions={[
@@ -248,7 +280,8 @@ const SETTING_PARTS: readonly (readonly [part: string, icon: IconName])[] = [
   ["backups", "archive"],
 ];
 
-export function Settings({ vm, read: { def } }: Props): JSX.Element {
+export function Settings({ vm, read }: Props): JSX.Element {
+  const { def } = read;
   const parts = partsOf(def);
   const inScope = (groups: readonly SettingGroup[]) => groupsInScope(groups, def, cluster.link.user?.scope);
   const edit = (part: string): Offer => opening("Edit", vm, "settings", part);
@@ -269,6 +302,8 @@ export function Settings({ vm, read: { def } }: Props): JSX.Element {
     ...SETTING_PARTS.flatMap(([id, icon]) => {
       const { title = "", groups = [] } = parts.get(id) ?? {};
       if (inScope(groups).every(({ settings }) => settings.length === 0)) return [];
+      const isUnset = groups.every(({ settings }) => settings.every(({ value }) => value === ""));
+      if (id === "placement" && cluster.isAlone && isUnset) return [];
       return { id, icon, name: title, summary: summaryOf(groups), offers: [edit(id)] };
     }),
     {
@@ -280,7 +315,7 @@ export function Settings({ vm, read: { def } }: Props): JSX.Element {
     },
   ];
   const all: Offer = { ...edit(""), label: "Edit all options", run: () => go(`/ui/vms/${vm.uuid}/options`) };
-  return <PartList title="Settings" rows={rows} actions={[all]} />;
+  return <PartList vm={vm} read={read} title="Settings" rows={rows} actions={[all]} />;
 }
 
 /** The settings that have a value, one to a line. Long texts and secrets are only named. */

@@ -140,7 +140,7 @@ function Details(
           "VLAN": def.vlanid,
           "Addresses": guest &&
             reachableAddresses(guest.interfaces, def.nets.map(({ mac }) => mac)).join(", "),
-          "High availability": ha !== undefined && (
+          "High availability": ha !== undefined && !(cluster.isAlone && lacksLeases()) && (
             <div class="device">
               <p>
                 {ha ? capitalised(ha.state) : "Disabled"}

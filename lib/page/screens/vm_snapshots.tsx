@@ -14,13 +14,14 @@ import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Ago, Note } from "../parts/basics.tsx";
 import { vmWords } from "../parts/command_line.tsx";
-import { browseFiles } from "../parts/file_browser.tsx";
+import { browseFiles, whyNoFiles } from "../parts/file_browser.tsx";
 import { flags } from "../parts/flags.ts";
 import { showForm } from "../parts/form_dialog.tsx";
 import { List } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { libvirtSnapshotAdvice } from "../../model/storage/libvirt_snapshots.ts";
 import { ProtectionNote } from "../actions/protection_note.tsx";
+import { PROTECTED } from "../parts/restore_point.ts";
 import type { VmTabProps } from "../parts/feature.ts";
 
 /** A snapshot in the tree. Without one, it is the VM's present state. */
@@ -63,11 +64,16 @@ export function Snapshots({ vm, isProtected }: VmTabProps): JSX.Element {
       rowActions={({ snapshot }) =>
         snapshot
           ? [
-            { label: "Revert", may: may && !isProtected, run: () => revert(vm, snapshot) },
+            {
+              label: "Revert",
+              may: may && !isProtected,
+              whyNot: may && isProtected && PROTECTED,
+              run: () => revert(vm, snapshot),
+            },
             { label: "Clone", may, run: () => clone(vm, snapshot.name) },
             {
               label: "Files",
-              may: cluster.link.user?.scope?.file_restore ? may : "admin",
+              may: may && !whyNoFiles(),
               run: () =>
                 browseFiles({ uuid: vm.uuid, vmName: vm.name, kind: "snapshot", name: snapshot.name }),
             },
@@ -97,7 +103,7 @@ function branches(all: readonly Snapshot[], parent?: Snapshot, depth = 0): reado
   });
 }
 
-function revert(vm: VmRow, { name, consistency, definition: hasDefinition = false }: Snapshot): void {
+export function revert(vm: VmRow, { name, consistency, definition: hasDefinition = false }: Snapshot): void {
   const hasMemory = consistency === "memory";
   const hasGuest = !isOff(vm.uuid);
   showForm({

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { counted } from "../../cli/output/human.ts";
 import type { SearchResult, SearchResults } from "../../model/api.gen.ts";
@@ -12,6 +13,7 @@ import { cluster, compareNames } from "../live/store.ts";
 import { Empty, Heading } from "../parts/basics.tsx";
 import { Icon } from "../parts/icon.tsx";
 import { useKeys } from "../parts/keys.ts";
+import { lazy } from "../parts/lazy.tsx";
 import { take } from "../parts/list.tsx";
 import { OperationState } from "../parts/states.tsx";
 import { CreateButton } from "./home_parts.tsx";
@@ -28,8 +30,14 @@ const STATE_FILTER = /(^|[\s,]+)state=([^\s,]*)/;
 const ADDRESSES_MS = 60_000;
 const RESULTS_MAX = 10_000;
 
+const StartOrder = lazy(async () => (await import("./start_order.tsx")).StartOrder);
+
+export function VmsScreen(): JSX.Element {
+  return parameter("view") === "start-order" ? <StartOrder /> : <VmList />;
+}
+
 /** The list of VMs, with its search and the actions for those that are chosen. */
-export function VmsScreen() {
+function VmList() {
   const search = parameter("q");
   const [chosen, choose] = useState<ReadonlySet<string>>(new Set());
   const [cursor, setCursor] = useState<string>();
@@ -107,6 +115,7 @@ export function VmsScreen() {
   return (
     <>
       <Heading title="Virtual machines" beside={<span class="muted">{count}</span>}>
+        {total > 1 && <a class="button" href="/ui/vms?view=start-order">Start order</a>}
         <CreateButton />
       </Heading>
       <div class="row">

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { partOfChange } from "../../../lib/page/settings/pending_parts.ts";
 import { definitionFromFlags } from "../../../lib/cli/definition/flags.ts";
 import { COUNTED_MAX, countThatFits } from "../../../lib/page/screens/vms_that_fit.ts";
 import { partsOf } from "../../../lib/page/settings/hardware_parts.ts";
@@ -26,4 +27,19 @@ Deno.test("countThatFits finds the last count that fits, with at most eight plan
     assert.equal(count, Math.min(room, COUNTED_MAX));
     assert.ok(plans <= 8);
   }
+});
+
+Deno.test("partOfChange finds the row of a pending change by its field or its device", () => {
+  for (
+    const [field, device, part] of [
+      ["memory.total", undefined, "memory"],
+      ["cpudef", undefined, "cpu"],
+      ["cpu_features", undefined, "cpu"],
+      ["tpm", undefined, "machine"],
+      ["boot_order", undefined, "startup"],
+      ["disks", "/vms/ds/a.qcow2", "disk:/vms/ds/a.qcow2"],
+      ["nets", "52:54:00:00:00:01", "nic:52:54:00:00:00:01"],
+      ["disks", undefined, undefined],
+    ] as const
+  ) assert.equal(partOfChange({ field, device, what: "" }), part, field);
 });

@@ -21,7 +21,8 @@ import { Ago } from "../../../page/parts/basics.tsx";
 import { flags } from "../../../page/parts/flags.ts";
 import { type Plan, showForm } from "../../../page/parts/form_dialog.tsx";
 import type { FieldSpec } from "../../../page/parts/form_field.tsx";
-import { List, type Offer } from "../../../page/parts/list.tsx";
+import { List, type Offer, take } from "../../../page/parts/list.tsx";
+import { dialog } from "../../../page/parts/overlays.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { confirmed, dateText, reveal, twoLines, unlessTaken } from "../../../page/objects/common.tsx";
 import { backupPoolChoices, defaultPoolOf } from "../../../page/parts/pool_choices.ts";
@@ -200,14 +201,20 @@ function OffsiteBackups({ name: target, appendonly, url }: BackupTarget): JSX.El
   );
 }
 
-async function fetchBackup(
+/** @param next goes on with the fetched backup, unless the user has left the screen or opened another form */
+export async function fetchBackup(
   target: string,
-  { vm, vmname, name, cluster, snapshot }: OffsiteBackup,
+  { vm, vmname, name, taken, cluster, snapshot }: OffsiteBackup,
   asof: number | undefined,
+  next?: () => Promise<void>,
 ): Promise<void> {
   const options = await backupPoolChoices();
+  const { pathname } = location;
   showForm({
-    title: `Fetch backup ${name} of ${vmname}`,
+    after() {
+      if (next && !dialog.value && location.pathname === pathname) take({ label: "", may: true, run: next });
+    },
+    title: `Fetch the backup of ${vmname} from ${dateText(taken)}`,
     action: "Fetch",
     skipsDryRun: true,
     initial: { pool: defaultPoolOf(options) },
@@ -227,7 +234,7 @@ async function fetchBackup(
         ...asOfFlag(asof),
       ],
       effects: ["The backup is downloaded and verified. Then you can restore it like any other."],
-      done: `The backup of ${vmname} is now in the Backups tab.`,
+      done: `The backup of ${vmname} is now among its restore points.`,
     }),
   });
 }

@@ -21,6 +21,7 @@ import type { VmTabProps } from "../../../page/parts/feature.ts";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge, capitalised } from "../../../page/parts/states.tsx";
 import { Tile } from "../../../page/parts/tile.tsx";
+import { PROTECTED } from "../../../page/parts/restore_point.ts";
 import { STORED_MS } from "../../../page/screens/vm_tiles.tsx";
 import { isUuid } from "../../../model/uuid.ts";
 import { originOf } from "../client/vault_texts.ts";
@@ -68,7 +69,15 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
     const isSound = may && isRestorable(judgeBackup(backup).state);
     const mayBrowse = isSound && (cluster.link.user?.scope?.file_restore || "admin");
     return [
-      { label: "Restore", may: isSound && fitsInPlace, isMinor: isSuspect, run: () => restore(backup) },
+      {
+        label: "Restore",
+        may: isSound && fitsInPlace,
+        whyNot: may && !isSound
+          ? `the backup is ${judgeBackup(backup).state}`
+          : may && isProtected && PROTECTED,
+        isMinor: isSuspect || isProtected,
+        run: () => restore(backup),
+      },
       {
         label: "Restore as new",
         may: isSound,
@@ -104,6 +113,7 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
       {
         label: "Upload",
         may: isSound && targets.length > 0,
+        whyNot: cluster.may("admin") && targets.length === 0 && "there is no off-site target",
         isMinor: true,
         run: () => upload(backup, targets),
       },
@@ -128,7 +138,7 @@ function BackupsByVm(): JSX.Element {
       name={({ name }) => name}
       id={({ latest }) => latest.vm}
       empty={waits
-        ? "Listing all backups takes a while. Each VM has its own on its Backups tab."
+        ? "Listing all backups takes a while. Each VM has its own under Restore points."
         : emptyText(value)}
       columns={[
         ["VM", ({ name, latest: { vm }, backups }) =>
@@ -194,6 +204,7 @@ function BackupsOfVm(
     return {
       label: "Delete",
       may: !backup.protected && (isCharged && cluster.mayRestore(uuid, backup.vmdef) || "admin"),
+      whyNot: cluster.may("admin") && backup.protected && "it is protected",
       isDangerous: true,
       isMinor: true,
       run: () => remove(backup, backups),
@@ -238,7 +249,7 @@ export function LastBackupTile({ vm: { uuid } }: VmTabProps): JSX.Element {
   const isUnknown = error !== undefined || !latest && !!value?.missing?.length;
   return (
     <Tile
-      path={`/ui/vms/${uuid}/backups`}
+      path={`/ui/vms/${uuid}/restore-points`}
       title="Last backup"
       value={latest ? `${age(latest.taken, cluster.now)} ago` : value && !isUnknown ? "None" : undefined}
       note={latest && dateText(latest.taken)}

@@ -4,6 +4,7 @@ import { lazy } from "../../../page/parts/lazy.tsx";
 import { ADD_JOB, BackupJobs } from "./backup_jobs.tsx";
 import { ADD_TARGET, BackupTargets } from "./backup_targets.tsx";
 import { REMEDIES } from "./remedies.ts";
+import { useBackupPoints, useOffsitePoints, useVaultPoints } from "./restore_points.tsx";
 import { ADD_SOURCE, INVITE_VAULT } from "./vault_forms.ts";
 
 const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
@@ -48,6 +49,15 @@ export const TABS: FeatureTabs = {
       forms: [[INVITE_VAULT, "vault invite"], [ADD_SOURCE, "vault add"]],
     },
   ],
-  vmTabs: [{ path: "backups", title: "Backups", Screen: VmBackups }],
+  vmTabs: [{ path: "backups", title: "Backups", Screen: VmBackups, isRestoreView: true }],
+  pointSources: [useBackupPoints, useOffsitePoints, useVaultPoints],
+  serverKinds: [{
+    title: "A vault",
+    gives:
+      "It pulls the backups, and keeps them where an attacker on this server cannot delete them. It tests them, and can run the VMs if this site is lost.",
+    needs:
+      "It must share no login or storage with this server. Invite it here, and choose Become a vault there.",
+    offers: [INVITE_VAULT, ADD_SOURCE],
+  }],
   vmTiles: [LastBackupTile],
 };

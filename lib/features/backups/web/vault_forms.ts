@@ -62,7 +62,7 @@ function invite(): void {
     }),
     after({ result: { token, address } }) {
       const [own] = cluster.hosts.values();
-      const advice = "Run it on the vault, or paste it there under Vaults, Become a vault.";
+      const advice = "On the vault, paste it under Hosts, Add a server, Become a vault. Or run it there.";
       showSecret("Invitation", addCommand(own?.name, token, address), advice);
     },
   });

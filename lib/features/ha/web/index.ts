@@ -8,6 +8,7 @@ export const HA_WEB: WebFeature = {
     icon: "shield",
     needs: "all hosts",
     isFoldedForTeams: true,
+    isForClusters: true,
     before: "access",
   }],
   load: async () => (await import("./tabs.ts")).TABS,

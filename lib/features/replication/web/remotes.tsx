@@ -52,7 +52,7 @@ const OWN_ADDRESS = {
 } as const;
 
 export const INVITE_REMOTE: Offer = {
-  label: "Invite a cluster",
+  label: "Invite a server",
   may: "admin",
   needsSecured: true,
   run: invite,
@@ -72,7 +72,7 @@ export function Remotes(): JSX.Element {
       rows={value?.items}
       error={error}
       name={({ name }) => name}
-      empty="No remotes yet. Invite the other cluster here, and accept the invitation there."
+      empty="No remotes yet. Invite the other server or cluster here, and accept the invitation there."
       columns={[
         ["Name", ({ name, address }) => twoLines(name, address)],
         ["State", ({ state, error, downuntil }) =>
@@ -144,7 +144,7 @@ export function Remotes(): JSX.Element {
 async function invite(): Promise<void> {
   const options = await filePools(SHARED_ROOT);
   showForm({
-    title: "Invite a cluster",
+    title: "Invite a server",
     action: "Invite",
     initial: { name: "", quota: "", pool: SHARED_ROOT, trashdays: "", address: "" },
     fields: () => [REMOTE_NAME, QUOTA, { ...POOL, options }, TRASH, { ...OWN_ADDRESS, key: "address" }],
@@ -160,7 +160,8 @@ async function invite(): Promise<void> {
     },
     after({ result: { token, address } }) {
       const [own] = cluster.hosts.values();
-      const advice = "Run it in the other cluster, or paste it there under Remotes, Accept an invitation.";
+      const advice =
+        "On the other server, paste it under Hosts, Add a server, Accept an invitation. Or run it there.";
       showSecret("Invitation", `virtx remote add ${own?.name ?? "site"} ${token} ${address}`, advice);
     },
   });

@@ -73,6 +73,7 @@ function offersFor(replica: Replica): readonly Offer[] {
   const { uuid, name, role, remote, points } = replica;
   const isSource = role === "source";
   const isComplete = role === "replica" && points.length > 0;
+  const whyNot = role === "replica" && !isComplete && "its first copy is not complete";
   return [
     confirmed("Sync", `${name} now`, {
       may: isSource && "admin",
@@ -93,8 +94,8 @@ function offersFor(replica: Replica): readonly Offer[] {
       ],
       done: `The replica of ${name} now matches its VM.`,
     }),
-    { label: "Test", may: isComplete && "admin", run: () => test(replica) },
-    { label: "Promote", may: isComplete && "admin", isDangerous: true, run: () => promote(replica) },
+    { label: "Test", may: isComplete && "admin", whyNot, run: () => test(replica) },
+    { label: "Promote", may: isComplete && "admin", whyNot, isDangerous: true, run: () => promote(replica) },
     confirmed("Fail back", name, {
       may: role === "superseded" && "admin",
       isDangerous: true,

@@ -5,10 +5,20 @@ import { ADD_REMOTE, INVITE_REMOTE, Remotes } from "./remotes.tsx";
 import { REPLICATE } from "./replica_forms.tsx";
 import { Replicas } from "./replicas.tsx";
 import { RemoteVms } from "./remote_vms.tsx";
+import { PAIRED_SERVERS } from "./move.ts";
+import { useReplicaPoints } from "./restore_points.tsx";
 import { REMEDIES } from "./remedies.ts";
 
 export const TABS: FeatureTabs = {
   remedies: REMEDIES,
+  pointSources: [useReplicaPoints],
+  pairedServers: PAIRED_SERVERS,
+  serverKinds: [{
+    title: "A second server",
+    gives: "VMs move between the two, and each can keep replicas that take over if the other one dies.",
+    needs: "It needs no shared storage. Invite it here, and accept the invitation there.",
+    offers: [INVITE_REMOTE, ADD_REMOTE],
+  }],
   tabs: [
     {
       path: "servers/overview",

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What each pool, target, vault and remote is known to have, and where that knowledge ends. */
+import { isLocked } from "../../../model/storage/survival.ts";
 import type { BackupTarget, VaultVm } from "../../../model/api.gen.ts";
 import { type Facts, valueOf } from "./facts.ts";
 import { utcText } from "./utc_text.ts";
@@ -95,10 +96,11 @@ function targetPlaces({ targets, now }: Facts, lacksOf: LacksOf): readonly Place
 }
 
 function immutabilityOf(
-  { name, lockdays, lockeduntil = 0, appendonly }: BackupTarget,
+  target: BackupTarget,
   now: number,
 ): boolean | string {
-  if (lockdays) return lockeduntil > now || `the locks in target ${name} have not been confirmed`;
+  const { name, lockdays, appendonly } = target;
+  if (lockdays) return isLocked(target, now) || `the locks in target ${name} have not been confirmed`;
   // The setting only keeps virtxd from deleting, and an administrator can turn it off.
   return appendonly && `only the server of target ${name} knows whether it enforces append-only`;
 }

@@ -58,7 +58,7 @@ Deno.test("the web UI sets a target's lock, a remote's trash and a pool for back
   });
 
   await ui.job("a remote's trash", "/ui/replication/remotes", async () => {
-    await ui.does("Invite a cluster", { "Name": "a", "Trash in days": "14" }, "invite-trash");
+    await ui.does("Invite a server", { "Name": "a", "Trash in days": "14" }, "invite-trash");
     await page.keyboard.press("Escape");
     assert.equal(await field("remote list", "trashdays"), "14");
     assert.match((await ui.does("Edit a", { "Trash in days": "" })).join(" "), /--trash 0d/);

@@ -103,9 +103,9 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
     const text = await cli.must("virtx host get virt2");
     assert.match(text, /older QEMU\n.*\n +web +[\d.]+, earlier build/);
     await page.goto(path);
-    await page.getByRole("button", { name: "Migrate web" }).scrollIntoViewIfNeeded();
+    await page.getByRole("button", { name: "Move web" }).scrollIntoViewIfNeeded();
     await ui.look("host-overview");
-    await ui.press("Migrate web");
+    await ui.press("Move web");
     await page.locator("dialog [type=submit]").click();
     await page.getByRole("heading", { name: "VMs on an older QEMU" }).waitFor({ state: "detached" });
     await factsWhen(({ outdated }) => outdated?.length === 0);

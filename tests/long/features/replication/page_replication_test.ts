@@ -31,7 +31,7 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
 
   let invitation = "";
   await b.job("an invitation", REMOTES, async () => {
-    await b.does("Invite a cluster", { Name: "a" }, "invite-remote");
+    await b.does("Invite a server", { Name: "a" }, "invite-remote");
     invitation = /virtx remote add \S+ \S+ \S+/.exec(await b.page.getByRole("dialog").innerText())?.[0] ?? "";
     assert.ok(invitation);
   });
