@@ -13,6 +13,7 @@ import { shortEndpoint } from "./endpoint.ts";
 import { forPrototype, prototypeFailure, wantsBody } from "./prototype.ts";
 
 const TIMEOUT_MS = 30_000;
+const SLOW_AFTER_MS = 10_000;
 /** How often a request is repeated that came too soon after others. */
 const PATIENCE = 5;
 
@@ -44,8 +45,9 @@ export interface ServerOptions {
   readonly credentials?: Credentials | undefined;
   /** Gets others when a server has refused the token. Undefined if there are none. */
   readonly renew?: (refused: Credentials) => Promise<Credentials | undefined>;
-  /** Called once for each kind of warning in the headers of answers. */
+  /** Called once for each kind of warning in the headers of answers, and when a long request is slow. */
   readonly onWarning?: (text: string) => void;
+  readonly slowAfterMs?: number;
   /** Called with what VMs gain or lose, by the answer to a change or to its dry run. */
   readonly onEffects?: ((effects: readonly Effect[], isDryRun: boolean) => void) | undefined;
 }
@@ -98,6 +100,9 @@ export class Server implements Disposable {
     if (this.#o.waitsIfBusy && (prefer !== undefined || /[?&]dry_run=true/.test(path))) {
       o.headers = { ...options.headers, prefer: prefer ? `${prefer}, ${WAIT_IF_BUSY}` : WAIT_IF_BUSY };
     }
+    // Callers with a signal of their own, and uploads, show their progress themselves.
+    const isUnwatched = options.signal === undefined && typeof body !== "function";
+    using _notice = isUnwatched && timeoutMs > TIMEOUT_MS ? this.#warnIfSlow(timeoutMs) : undefined;
     try {
       const reply = await patiently(o.signal, () =>
         this.#try(
@@ -162,6 +167,20 @@ export class Server implements Disposable {
 
   [Symbol.dispose](): void {
     for (const client of this.#clients.values()) client[Symbol.dispose]();
+  }
+
+  /** Until it is disposed. Without it, a command could be silent for minutes. */
+  #warnIfSlow(timeoutMs: number): Disposable {
+    const slow = AbortSignal.timeout(this.#o.slowAfterMs ?? SLOW_AFTER_MS);
+    const warn = (): void => {
+      if (this.#warned.has("slow")) return;
+      this.#warned.add("slow");
+      this.#o.onWarning?.(
+        `${this.endpoint} is still working; waiting for up to ${Math.round(timeoutMs / 1_000)} s`,
+      );
+    };
+    slow.addEventListener("abort", warn);
+    return { [Symbol.dispose]: () => slow.removeEventListener("abort", warn) };
   }
 
   #readWarnings(headers: Headers): void {

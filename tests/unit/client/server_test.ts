@@ -196,3 +196,30 @@ Deno.test("a server tells which faults are those of other hosts; an earlier vers
   answer = { ready: true, degraded };
   assert.deepEqual(await others(), [false, false]);
 });
+
+Deno.test("a request that may take minutes says that it is waiting, unless its caller shows that", async () => {
+  const warnings: string[] = [];
+  let answer = Promise.withResolvers<void>();
+  await using slow = serve(async () => {
+    await answer.promise;
+    return Response.json([]);
+  });
+  const onWarning = (text: string): void => {
+    warnings.push(text);
+    answer.resolve();
+  };
+  using server = new Server({
+    endpoints: [slow.url],
+    signal: forever,
+    headers: {},
+    onWarning,
+    slowAfterMs: 1,
+  });
+  for (const options of [{}, { timeoutMs: 400_000, signal: forever }]) {
+    await Promise.all([server.request("GET", "/vms", undefined, options), delay(20).then(answer.resolve)]);
+    answer = Promise.withResolvers();
+  }
+  assert.equal(warnings.length, 0);
+  await server.request("GET", "/vms", undefined, { timeoutMs: 400_000 });
+  assert.deepEqual(warnings, [`${slow.url} is still working; waiting for up to 400 s`]);
+});
