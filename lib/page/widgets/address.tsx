@@ -32,7 +32,7 @@ export function AddressField({ schemes, menuLabel, ...props }: Props): JSX.Eleme
     ({ prefix, rest }) => prefix + rest.trim(),
   );
   return (
-    <div class="controls top">
+    <div class="controls from-top">
       <Field
         label={menuLabel}
         options={schemes.map(({ prefix, title }) => [prefix, title])}

@@ -108,17 +108,23 @@ export const NOTIFY_COMMANDS: readonly Command[] = [
   },
   {
     path: ["notify", "update"],
-    summary: "Change the recipients, filters or password of a notification target",
+    summary: "Change a notification target",
     description:
-      "Flags that you omit keep their values. For another URL or login name, create a new target: a stored " +
-      "password never goes to another server.",
+      "Flags that you omit keep their values. A new mail server or login asks for the password again: a stored " +
+      "one never goes to another server. For another URL of a webhook, add a new target.",
     arguments: [{ name: "name", summary: "The target", kind: "word" }],
     flags: [
       { name: "to", value: "<address>", repeat: true, summary: "Replace the mail recipients" },
-      { name: "from", value: "<address>", summary: "The mail sender" },
+      { name: "from", value: "<address>", summary: "The mail sender; none: the first recipient" },
+      { name: "url", value: "<url>", summary: "Another mail server: smtp://HOST or smtps://HOST" },
+      { name: "user", value: "<name>", summary: "Another SMTP login" },
+      { name: "no-user", summary: "Send without a login" },
+      { name: "plaintext", summary: "Send mail without TLS, to a local relay (port 25)" },
+      { name: "no-plaintext", summary: "Require TLS again" },
       { name: "password", summary: "Ask for a new SMTP password" },
       { name: "file", value: "<file>", kind: "file", summary: "Read a new SMTP password from this file" },
       TRUST,
+      { name: "no-trust", summary: "Trust only the host's CAs again" },
       { ...FORMAT, summary: "The body of a webhook" },
       { ...SEVERITY, summary: "Only this severity and worse" },
       {

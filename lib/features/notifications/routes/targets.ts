@@ -76,10 +76,11 @@ export function addNotifyOperations(
     method: "put",
     path: `${path}/{name}`,
     summary: "Change a notification target",
-    description: "Omitted fields keep their values. Its URL and login name cannot be changed.",
+    description:
+      "Omitted fields keep their values. A new mail server or login needs the password again, and empties the queue.",
     body: { schema: NotifyUpdateSchema, example: { severity: "critical" } },
     answers: { 204: { description: "It is changed" } },
-    at: ({ body }) => body.password ? signer() : undefined,
+    at: ({ body }) => body.password || body.user === "" ? signer() : undefined,
     failures: ["not_found", ...failures],
     kind: NOTIFY_TARGETS,
   }, ({ name, body }, mode, user) => change((all) => all.update(name, body, user, mode)));

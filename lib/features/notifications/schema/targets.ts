@@ -97,14 +97,17 @@ export const NotifyOptionsSchema = z.strictObject({
 }).openapi("NotifyOptions");
 export type NotifyOptions = z.DataOf<typeof NotifyOptionsSchema>;
 
-/** Not the URL or the user: a stored password must never go to another server. */
-export const NotifyUpdateSchema = NotifyOptionsSchema.omit({
-  name: true,
-  url: true,
-  user: true,
-  plaintext: true,
-})
-  .openapi("NotifyUpdate");
+export const NotifyUpdateSchema = NotifyOptionsSchema.omit({ name: true }).extend({
+  url: Line.optional().describe("Another mail server. The URL of a webhook cannot be changed"),
+  from: z.string().max(254).refine(
+    (given) => given === "" || Address.safeParse(given).success,
+    "must be one plain address, such as ops@example.org",
+  ).optional().describe("Mail sender; empty for the first recipient"),
+  user: z.string().max(1_024).refine((given) => !/\p{Cc}/u.test(given), "must not have control characters")
+    .optional().describe("SMTP login; empty for none"),
+  ca: z.string().max(16_384).optional()
+    .describe("The receiver's CA or self-signed certificate, as PEM; empty for none"),
+}).openapi("NotifyUpdate");
 export type NotifyUpdate = z.DataOf<typeof NotifyUpdateSchema>;
 
 /** By problem ID: the number of its latest notification, and the problem while it is open. */

@@ -112,40 +112,61 @@ export class Targets {
     return key && !options.heartbeat ? `whsec_${key}` : undefined;
   }
 
-  /** The target keeps its ID, and so its queue and its signing key. */
+  /**
+   * The target keeps its ID, and so its queue and its signing key. But a password belongs to the ID, so a
+   * target with another server or login gets a new one: no host can then send the old password there, however
+   * old its copy of the secrets is.
+   */
   async update(
     name: string,
     { password, ...changes }: NotifyUpdate,
     by: string,
     mode: Mode = {},
   ): Promise<void> {
-    const { objects, secrets: { service } } = this.#o;
+    const { objects, secrets: { service }, clock } = this.#o;
+    const renewed = { id: crypto.randomUUID(), created: clock() };
+    let before: NotifyTarget | undefined;
+    let id = "";
     const edit = (now: NotifyTarget | undefined): NotifyTarget => {
-      const target = { ...now ?? notFound(name), ...changes } as NotifyTarget;
-      // The stored password is not read for the check.
-      const settings = now?.heartbeat
-        ? { name, url: target.url, heartbeat: now.heartbeat, ...changes }
-        : target;
-      const issues = [...issuesOf({ ...settings, password: password ?? (target.user && "stored") })];
-      if (changes.heartbeat && !now?.heartbeat) {
-        issues.push({ field: "heartbeat", message: "needs a new target" });
-      }
-      if (issues.length > 0) throw invalidRequest(issues);
-      return target;
+      if (now?.id === renewed.id) return now;
+      if (now === undefined || now.id !== (before ?? now).id) notFound(name);
+      before = now;
+      const target = updated(now, changes, password);
+      const next = hasNewLogin(now, target) ? { ...target, ...renewed } : target;
+      id = next.id;
+      return next;
     };
-    const { id } = await objects.change(name, edit, { ...mode, ...DRY_RUN }) ?? notFound(name);
-    if (password) await service?.set(NOTIFY_SECRET + id, {}, password, by, mode);
-    await objects.change(name, (now) => edit(now?.id === id ? now : undefined), mode);
+    await objects.change(name, edit, { ...mode, ...DRY_RUN });
+    if (password && !service) {
+      const why = "passwords need a secured cluster; see virtx cluster secure";
+      throw new VirtxError("unimplemented", `Cannot change notification target "${name}": ${why}`);
+    }
+    const store = async (mode: Mode) =>
+      password && await service?.set(NOTIFY_SECRET + id, {}, password, by, mode);
+    const isRenewed = id === renewed.id;
+    await store(isRenewed ? DRY_RUN : mode);
+    await objects.change(name, edit, mode);
+    if (!isRenewed || mode.isDryRun) return;
+    await store({}).catch(async (error) => {
+      await objects.change(name, (now) => now?.id === id ? before : now);
+      throw error;
+    });
+    await this.#deleteSecret(before?.id, {});
+  }
+
+  async #deleteSecret(id: string | undefined, mode: Mode): Promise<void> {
+    const { stored, service } = this.#o.secrets;
+    const secret = NOTIFY_SECRET + id;
+    await stored?.refresh();
+    if (stored?.items.some((item) => item.name === secret)) await service?.delete(secret, true, mode);
   }
 
   async delete(name: string, mode: Mode = {}): Promise<void> {
-    const { objects, secrets: { stored, service } } = this.#o;
+    const { objects } = this.#o;
     const { spec, flaw } = await objects.find(name);
     if (spec === undefined && flaw === undefined) notFound(name);
     mode.guard?.check(spec);
-    const secret = NOTIFY_SECRET + spec?.id;
-    await stored?.refresh();
-    if (stored?.items.some((item) => item.name === secret)) await service?.delete(secret, true, mode);
+    await this.#deleteSecret(spec?.id, mode);
     await objects.change(name, (now) => now?.id === spec?.id ? undefined : now, mode);
   }
 
@@ -233,6 +254,35 @@ export class Targets {
 
 function notFound(name: string): never {
   throw new VirtxError("not_found", `There is no notification target "${name}"`);
+}
+
+function hasNewLogin(before: NotifyTarget, after: NotifyTarget): boolean {
+  return before.user !== after.user || (after.user !== undefined && before.url !== after.url);
+}
+
+/** Applies an update, in which an empty text removes a setting. @throws VirtxError invalid */
+function updated(
+  now: NotifyTarget,
+  changes: Omit<NotifyUpdate, "password">,
+  password: string | undefined,
+): NotifyTarget {
+  const merged = Object.entries({ ...now, ...changes }).filter(([, value]) => value !== "");
+  const target = Object.fromEntries(merged) as NotifyTarget;
+  if (changes.url !== undefined && (isWebhook(now) || isWebhook(target))) {
+    throw invalidRequest([{ field: "url", message: "can only change from one mail server to another" }]);
+  }
+  const { name, url, ca } = target;
+  const settings = now.heartbeat ? { heartbeat: now.heartbeat, ...changes, name, url, ca } : target;
+  // The stored password is not read for the check.
+  const issues = [...issuesOf({ ...settings, password: password ?? (target.user && "stored") })];
+  if (changes.heartbeat && !now.heartbeat) issues.push({ field: "heartbeat", message: "needs a new target" });
+  if (issues.length > 0) throw invalidRequest(issues);
+  const { protocol, host } = new URL(url);
+  const result = { ...target, url: `${protocol}//${host}` };
+  if (result.user !== undefined && password === undefined && hasNewLogin(now, result)) {
+    throw invalidRequest([{ field: "password", message: "must be entered again for a new server or login" }]);
+  }
+  return result;
 }
 
 function* issuesOf(options: NotifyOptions): Generator<FieldIssue> {

@@ -6,9 +6,10 @@ import { call, readObject } from "../../../page/live/calls.ts";
 import { useListed } from "../../../page/live/listed.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
+import type { FieldProps } from "../../../page/parts/forms.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { confirmed, showSecret, twoLines } from "../../../page/objects/common.tsx";
-import { itemsOf, NAME, parsed } from "../../../page/objects/values.ts";
+import { changed, itemsOf, NAME, orNone, parsed } from "../../../page/objects/values.ts";
 import { EVENT_CODES, PROBLEM_CODES } from "../../../model/problem_codes.ts";
 import { span } from "../../../cli/output/human.ts";
 import { parseDuration } from "../../../cli/output/units.ts";
@@ -26,6 +27,28 @@ const MAIL_SERVERS: readonly Scheme[] = [
   { prefix: "smtp://", title: "STARTTLS (port 587)", example: "mail.example.org" },
   { prefix: "smtps://", title: "TLS (port 465)", example: "mail.example.org" },
 ];
+
+export const SERVER_FIELD = {
+  key: "server",
+  issue: "url",
+  label: "Mail server",
+  isRequired: true,
+  widget: (props: FieldProps): JSX.Element => (
+    <AddressField {...props} menuLabel="Encryption" schemes={MAIL_SERVERS} />
+  ),
+} as const;
+export const SENDER_FIELD = {
+  key: "from",
+  label: "Sender",
+  isHalf: true,
+  placeholder: "The first recipient",
+} as const;
+export const USER_FIELD = { key: "user", label: "User", isHalf: true, placeholder: "Optional" } as const;
+export const PLAINTEXT_FIELD = {
+  key: "plaintext",
+  label: "Send without TLS, to a local relay",
+  isAdvanced: true,
+} as const;
 
 const CODES_FIELD = {
   isHalf: true,
@@ -49,7 +72,7 @@ const HEARTBEAT_FIELD = {
   hint: "For a service such as Healthchecks or Uptime Kuma, which alerts you when the calls end",
 } as const;
 
-const TRUST_FIELD = {
+export const TRUST_FIELD = {
   key: "ca",
   label: "CA certificate",
   rows: 2,
@@ -119,16 +142,25 @@ export function Notifications(): JSX.Element {
 }
 
 async function edit({ name }: NotifyTarget): Promise<void> {
-  const { spec: { user, ...target }, etag } = await readObject<NotifyTarget>(
+  const { spec: target, etag } = await readObject<NotifyTarget>(
     "GET /objects/notify/{name}",
     name,
   );
   if (target.heartbeat) return editHeartbeat({ ...target, name }, etag);
   const isMail = target.to.length > 0;
+  const connection = {
+    server: target.url,
+    user: target.user ?? "",
+    from: target.from ?? "",
+    plaintext: target.plaintext ?? false,
+  };
+  const needsPassword = ({ server, user }: typeof connection): boolean =>
+    user !== "" && (server !== connection.server || user !== connection.user);
   showForm({
     title: `Edit target ${name}`,
     action: "Save",
     initial: {
+      ...connection,
       to: target.to.join(", "),
       password: "",
       format: target.format ?? "generic",
@@ -139,10 +171,20 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       summary: target.summary ?? false,
       ca: target.ca ?? "",
     },
-    fields: () => [
-      isMail && { key: "to", label: "Recipients", isRequired: true, widget: ChipsField },
-      user !== undefined &&
-      { key: "password", label: "Password", type: "password", placeholder: "Unchanged" },
+    fields: (values) => [
+      isMail && SERVER_FIELD,
+      isMail && { key: "to", label: "Recipients", isRequired: true, isHalf: true, widget: ChipsField },
+      isMail && SENDER_FIELD,
+      isMail && USER_FIELD,
+      values.user !== "" && {
+        key: "password",
+        label: "Password",
+        type: "password",
+        isHalf: true,
+        ...needsPassword(values)
+          ? { isRequired: true, hint: "A new server or login needs it again." }
+          : { placeholder: "Unchanged" },
+      },
       !isMail && { key: "format", label: "Format", options: Object.entries(FORMATS) },
       { key: "severity", label: "Send", options: Object.entries(SEVERITIES) },
       { key: "only", label: "Only these problem codes", ...CODES_FIELD },
@@ -150,9 +192,11 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       REMIND_FIELD,
       isMail && SUMMARY_FIELD,
       { ...TRUST_FIELD, isAdvanced: !target.ca },
+      isMail && { ...PLAINTEXT_FIELD, isAdvanced: !target.plaintext },
     ],
-    plan({ to, password, format, severity, only, except, remind, summary, ca }) {
+    plan({ to, password, format, severity, only, except, remind, summary, ca, ...entered }) {
       // Only what has changed, since an older host may answer.
+      const { server: url, user, from, plaintext } = changed(connection, entered);
       const seconds = secondsIn("remind", remind);
       const schedule = {
         remind: seconds === (target.remind ?? 0) ? undefined : seconds,
@@ -162,17 +206,40 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       const body = {
         ...same,
         ...schedule,
+        url,
+        user,
+        from,
+        plaintext,
         only: itemsOf(only),
         except: itemsOf(except),
         password: password || undefined,
         ca: changedTrust(target, ca),
       };
-      const trust = body.ca && "CA_FILE";
+      const trust = body.ca ? "CA_FILE" : undefined;
       const others = { only: only || "none", except: except || "none", password: password !== "", trust };
+      const connectionFlags = flags({
+        url,
+        user: user || undefined,
+        "no-user": user === "",
+        from: orNone(from),
+        plaintext,
+        "no-plaintext": plaintext === false,
+        "no-trust": body.ca === "",
+      });
       return {
         call: call("PUT /notify/targets/{name}", { name, body }, etag),
-        words: ["notify", "update", name, ...flags({ ...same, ...others, ...scheduleFlags(schedule) })],
-        effects: ["Notifications that are already queued are still sent."],
+        words: [
+          "notify",
+          "update",
+          name,
+          ...flags({ ...same, ...others, ...scheduleFlags(schedule) }),
+          ...connectionFlags,
+        ],
+        effects: [
+          needsPassword(entered) || user === ""
+            ? "It is sent the problems that are open now, instead of what is queued."
+            : "Notifications that are already queued are still sent.",
+        ],
         done: `Target ${name} was updated.`,
       };
     },
@@ -259,18 +326,10 @@ function add(): void {
       return [
         NAME,
         type,
-        isMail
-          ? {
-            key: "server",
-            issue: "url",
-            label: "Mail server",
-            isRequired: true,
-            widget: (props) => <AddressField {...props} menuLabel="Encryption" schemes={MAIL_SERVERS} />,
-          }
-          : { key: "url", label: "URL", isRequired: true },
+        isMail ? SERVER_FIELD : { key: "url", label: "URL", isRequired: true },
         isMail && { key: "to", label: "Recipients", isRequired: true, isHalf: true, widget: ChipsField },
-        isMail && { key: "from", label: "Sender", isHalf: true, placeholder: "The first recipient" },
-        isMail && { key: "user", label: "User", isHalf: true, placeholder: "Optional" },
+        isMail && SENDER_FIELD,
+        isMail && USER_FIELD,
         isMail && { key: "password", label: "Password", type: "password", isHalf: true },
         !isMail &&
         {
@@ -284,7 +343,7 @@ function add(): void {
         { ...REMIND_FIELD, key: isMail ? "remind" : "remindWebhook", issue: "remind", isAdvanced: true },
         isMail && { ...SUMMARY_FIELD, isAdvanced: true },
         trust,
-        isMail && { key: "plaintext", label: "Send without TLS, to a local relay", isAdvanced: true },
+        isMail && PLAINTEXT_FIELD,
       ];
     },
     plan({ name, severity, plaintext, ...v }) {

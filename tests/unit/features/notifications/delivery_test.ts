@@ -76,6 +76,34 @@ Deno.test("notifications reach real receivers", async (t) => {
     await does("notify delete ops");
   });
 
+  await t.step("an update changes the server, the login, the sender and the encryption", async () => {
+    const password = `--file ${dir.at("password")}`;
+    await does(`notify add ops ${plain.url} ${to} --from old@example.org`);
+    await fails("notify test ops", /STARTTLS/);
+    await does("notify update ops --plaintext --from none");
+    await does("notify test ops");
+    assert.doesNotMatch(plain.mails.at(-1)?.headers.From ?? "", /old@/);
+
+    const trust = `--trust ${tls.dir.at("ca.pem")}`;
+    await does(
+      `notify update ops --url ${tls.url} --no-plaintext ${trust} --user ${SMTP_LOGIN.user} ${password}`,
+    );
+    await does("notify test ops");
+    assert.equal(tls.mails.at(-1)?.isLoggedIn, true);
+    await does(`notify update ops --url ${starttls.url} --trust ${starttls.dir.at("ca.pem")} ${password}`);
+    await does("notify update ops --to moved@example.org");
+    await does("notify test ops");
+    assert.partialDeepStrictEqual(starttls.mails.at(-1), { to: ["moved@example.org"], isLoggedIn: true });
+
+    await does("notify update ops --no-user");
+    await does("notify test ops");
+    assert.equal(starttls.mails.at(-1)?.isLoggedIn, false);
+    await does("notify update ops --no-trust");
+    await fails("notify test ops", /certificate/);
+    await fails("notify update ops --url https://127.0.0.1/hook", /from one mail server to another/);
+    await does("notify delete ops");
+  });
+
   await t.step("bad input is refused, and is no problem of the cluster", async () => {
     for (
       const [target, why] of [
