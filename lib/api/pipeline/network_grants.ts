@@ -143,6 +143,16 @@ export class NetworkGrants {
     return msg`it may use the networks that already name it as a user: ${safe(listed(names))}`;
   }
 
+  /** A warning for a new private team that no network admits. Forms offer it none of the hosts' bridges. */
+  async lackedBy(team: string, scope: VmScope | undefined): Promise<Message | undefined> {
+    if (!scope?.private || scope.networks !== undefined) return undefined;
+    const usable = await this.#ask((networks) =>
+      networks.usableBy({ kind: "user", name: "", role: "operator", team, scope })
+    );
+    if (usable === undefined || usable.length > 0) return undefined;
+    return msg`it has no network of its own yet; grant it one`;
+  }
+
   /** Takes a team off all networks, so that a later namesake inherits none. Returns a warning. */
   async forgetTeam(team: string, { isDryRun }: Mode): Promise<Message | undefined> {
     const names = await this.#ask((networks) => networks.namingTeam(team)) ?? [];

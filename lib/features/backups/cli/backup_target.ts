@@ -10,6 +10,7 @@ import { changeEach } from "../../../cli/changes/bulk.ts";
 import { readPassword } from "../../../cli/changes/password_input.ts";
 import { confirm, readSecret } from "../../../cli/changes/prompt.ts";
 import { readText } from "../../../cli/changes/text_input.ts";
+import { showWarning } from "../../../cli/changes/answer_warning.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -47,14 +48,15 @@ export async function add(context: Context, input: Input): Promise<ExitCode> {
 }
 
 /** `backup target set`. */
-export async function set({ cluster, printer }: Context, input: Input): Promise<ExitCode> {
+export async function set(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("target");
-  await (await cluster()).call("PUT /backup-targets/{name}/settings", {
+  const answer = await (await context.cluster()).send("PUT /backup-targets/{name}/settings", {
     name,
     body: settingsOf(input),
     timeoutMs: 400_000,
   });
-  printer.done({ name }, `${name}: changed`);
+  showWarning(context, answer);
+  context.printer.done({ name }, `${name}: changed`);
   return ExitCode.ok;
 }
 

@@ -5,7 +5,8 @@ import { addWarning } from "../../../http/warning.ts";
 import { BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { fieldIssue } from "../../../model/error.ts";
-import { msg, safe } from "../../../model/message.ts";
+import { allWarnings, msg, safe } from "../../../model/message.ts";
+import { type Keep, keepTotal } from "../../../model/storage/retention.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import { LABEL, LABEL_RULE } from "../../../model/placement_rules.ts";
 import { OFFSITE_STATES } from "../model/offsite_state.ts";
@@ -163,7 +164,10 @@ export function addBackupTargetOperations(
       ...mode,
       asOf,
     });
-    return addWarning(respondJson(200, { created }), warning);
+    return addWarning(
+      respondJson(200, { created }),
+      allWarnings([warning, idleRetention(settings, settings)]),
+    );
   });
 
   addObjectChange(endpoints, {
@@ -179,10 +183,10 @@ export function addBackupTargetOperations(
     failures: ["not_found", "conflict", "stale", "storage", "unavailable", "timeout"],
   }, async ({ name, body }, mode) => {
     if (body.lockdays) requireEverywhere(LOCKS_CAPABILITY, "lock a backup target");
-    await endpoints.onStorage(
+    return await endpoints.onStorage(
       msg`change the backup targets`,
       async () => (await targets()).set(name, body, mode),
-    );
+    ).then((before) => idleRetention({ appendonly: body.appendonly ?? before?.appendonly }, body));
   });
 
   addObjectChange(endpoints, {
@@ -303,4 +307,13 @@ export function addBackupTargetOperations(
 function checked(name: string): string {
   if (LABEL.test(name) && name !== "none") return name;
   throw invalidRequest([fieldIssue("name", msg`${safe(LABEL_RULE)}, and must not be "none"`)]);
+}
+
+/** Warns if a request sets a retention that its target never applies. */
+function idleRetention(
+  target: { readonly appendonly?: boolean | undefined } | undefined,
+  request: { readonly keep?: Keep | undefined } | undefined,
+): string | undefined {
+  if (!target?.appendonly || keepTotal(request?.keep ?? {}) === 0) return undefined;
+  return "its retention has no effect while it is append-only; prune it from a trusted machine";
 }

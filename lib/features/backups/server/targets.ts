@@ -206,7 +206,8 @@ export class Targets {
   }
 
   /** Changes settings. Omitted fields keep their values, also within `keep`. */
-  async set(name: string, settings: TargetSettings, mode: Mode = {}): Promise<void> {
+  /** Returns the target as it was. */
+  async set(name: string, settings: TargetSettings, mode: Mode = {}): Promise<StoredTarget | undefined> {
     const { backupTargets } = this.#o;
     const { lockdays } = settings;
     const known = lockdays ? await backupTargets.of(name) : undefined;
@@ -216,11 +217,12 @@ export class Targets {
         async () => this.locks.require(await this.#loginOf(known), lockdays, AbortSignal.timeout(CONNECT_MS)),
       );
     }
-    await backupTargets.change(name, (now) => {
+    const before = await backupTargets.change(name, (now) => {
       if (now === undefined) throw new VirtxError("not_found", msg`There is no backup target "${name}"`);
       return { ...now, ...settings, keep: { ...now.keep, ...settings.keep } } as StoredTarget;
     }, mode);
     if (known && !mode.isDryRun) await this.locks.watch({ ...known, lockdays });
+    return before;
   }
 
   /** The target works by now, so a listing that fails is only a warning too. */

@@ -93,3 +93,17 @@ export function withDefaults(
     ...given(request),
   };
 }
+
+/** Warns of the settings that need NAT, if a change leaves them on a network without it. */
+export function idleNatSettings(network: Network, old: Network | undefined): string | undefined {
+  const idleIn = ({ nat, reach, nat_addresses = [], forward_ports = [] }: Network): readonly string[] =>
+    Object.entries({
+      "the subnets that NAT may reach": reach,
+      "the source addresses for NAT": nat_addresses,
+      "the ports that operators may forward": forward_ports,
+    }).flatMap(([what, values]) => !nat && values.length > 0 ? what : []);
+  // Routed subnets leave by the same rules.
+  const idle = idleIn({ ...network, ...network.routed?.length && { reach: [] } })
+    .filter((what) => !old || !idleIn(old).includes(what));
+  return idle.length > 0 ? `${idle.join(" and ")} have no effect while the network has no NAT` : undefined;
+}

@@ -15,7 +15,7 @@ import { networkIdsIn } from "../../../host/nics.ts";
 import { onHost } from "./plan.ts";
 import { newNetwork, type Site, takenAddress } from "./settings.ts";
 import { type Holder, isInAny, subnetsOf } from "../model/addresses.ts";
-import { clash, contradiction, type NetworkRequest } from "../model/settings.ts";
+import { clash, contradiction, idleNatSettings, type NetworkRequest } from "../model/settings.ts";
 import { isLegacyRule } from "../model/legacy_rules.ts";
 import { allRules, peersOf, type Rule, ruleKey, ruleText } from "../model/rules.ts";
 import { Forwards } from "./forwards.ts";
@@ -121,6 +121,7 @@ export class Administration {
       await this.#rollout.spread(how, name),
       ...missingNatAddresses(natAddresses, sites),
       group && this.inspection.shadowed(group),
+      idleNatSettings({ ...fresh, ...given(request) }, old),
     ].filter(Boolean).join("; ") || undefined;
   }
 

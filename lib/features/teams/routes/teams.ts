@@ -80,7 +80,9 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     // An older host would not count the others' changes, and as a CA holder erase the teams.
     requireOnAllHosts(api, capability, "use teams");
     await grants.requireGrantable(body.scope);
-    const warning = all.has(name) ? undefined : await grants.inheritedBy(name);
+    const warning = all.has(name)
+      ? undefined
+      : await grants.inheritedBy(name) ?? await grants.lackedBy(name, body.scope);
     await all.set(name, body, by, mode);
     return warning;
   });

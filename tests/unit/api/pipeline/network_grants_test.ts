@@ -360,4 +360,7 @@ Deno.test("a network's users pass to no later team of the same name, and a missi
   await admin.does("DELETE /teams/blue");
   assert.deepEqual(await users(), ["team:red*", "ci"]);
   assert.doesNotMatch(await warningOf("PUT /teams/blue", {}), /lan/);
+  const idle = /operators may forward have no effect/;
+  assert.doesNotMatch(await warningOf("PUT /networks/lan", { forward_ports: ["20000"] }), idle);
+  assert.match(await warningOf("PUT /networks/lan", { nat: false }), idle);
 });
