@@ -47,7 +47,7 @@ const OF_RESTORES: Headings = {
 
 const OF_JOBS: Headings = {
   "VMs": "vm all selector exclude",
-  "Schedule": "schedule timezone disable enable",
+  "Schedule": "schedule timezone test-days disable enable",
   "Storage": "pool target compress no-compress full-every",
   "Retention": "keep-last keep-daily keep-weekly keep-monthly keep-yearly",
   "Load": "bandwidth parallel max-hosts allow-stall no-allow-stall",

@@ -33,7 +33,7 @@ import type { VaultHost } from "./server/vault/site.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.ts";
-import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
+import { JOB_DRILLS_CAPABILITY, JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
 import { lacksCapability, requireOnAllHosts } from "../../api/upgraded_hosts.ts";
 import { addProtectionOperation, PROTECTION_CAPABILITY } from "./routes/protection.ts";
 
@@ -41,6 +41,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
   capabilities: [
     "backup_jobs",
     JOB_VMS_CAPABILITY,
+    JOB_DRILLS_CAPABILITY,
     STREAMS_CAPABILITY,
     "backup_renames",
     "backup_folding",

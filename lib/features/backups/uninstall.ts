@@ -66,6 +66,14 @@ export const BACKUPS_DEPENDENCIES: readonly Dependency[] = [
       ),
   },
   {
+    matters: "0.6.0",
+    kind: "warning",
+    what: "Backup jobs with drills",
+    capabilities: ["job_drills"],
+    effect: "0.6.0 runs only the drills that a VM has by `--backup-test`.",
+    find: async (host) => namesOf(await host.get("GET /backup-jobs"), ({ testdays }) => testdays),
+  },
+  {
     matters: "0.5.0",
     kind: "obstacle",
     what: "Vaults",

@@ -29,6 +29,7 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     allowstall: eitherFlag(input, "allow-stall", "no-allow-stall"),
     compress: eitherFlag(input, "compress", "no-compress"),
     fullevery: countOf(input.string("full-every"), "--full-every"),
+    testdays: countOf(input.string("test-days"), "--test-days"),
   };
   showWarning(context, await cluster.send("PUT /backup-jobs/{name}", { name, body }));
   reportJob(context.printer, name, (await cluster.call("GET /backup-jobs")).items);

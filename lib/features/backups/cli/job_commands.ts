@@ -82,6 +82,11 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
         value: "<n>",
         summary: "Make every nth backup a full one; 0: only the first (default)",
       },
+      {
+        name: "test-days",
+        value: "<n>",
+        summary: "Boot each VM's latest backup in a drill every n days; 0: never (default)",
+      },
       { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
       { name: "no-allow-stall", summary: "Fail instead (default)" },
       ...ENABLE_FLAGS,

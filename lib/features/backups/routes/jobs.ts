@@ -23,7 +23,7 @@ import { int32, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
-import { JOB_VMS_CAPABILITY, type JobRuns } from "../server/job_runs.ts";
+import { JOB_DRILLS_CAPABILITY, JOB_VMS_CAPABILITY, type JobRuns } from "../server/job_runs.ts";
 import { JobRunSchema } from "../schema/job_runs.ts";
 import type { SkippedDisks } from "../server/skipped_disks.ts";
 
@@ -118,6 +118,7 @@ export function addBackupJobOperations(
       await edits.check(input);
       // An older host would back up all that the selector matches.
       if (input.body.only?.length) requireEverywhere(JOB_VMS_CAPABILITY, "name the VMs of a backup job");
+      if (input.body.testdays) requireEverywhere(JOB_DRILLS_CAPABILITY, "give a backup job drills");
       const message = backupRuleProblem({ name: BACKUP_FIELDS.pool, value: pool });
       if (message) throw invalidRequest([fieldIssue("pool", message)]);
       if (target && !await backupTargets.of(target)) {

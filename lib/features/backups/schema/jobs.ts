@@ -17,6 +17,8 @@ export const JobSettingsSchema = z.object({
   allowstall: flag("Back up without staging space, although a hung pool then stalls the guest").optional(),
   compress: flag("Compress its backups with zstd").optional(),
   fullevery: int32("Every so many backups of a VM, one is full; 0: only the first", 10_000).optional(),
+  testdays: int32("Days between two restore drills of each VM that has no interval of its own; 0: none", 366)
+    .optional(),
 });
 
 export const StoredJobSchema = JobSettingsSchema.extend(JOB_RECORD);

@@ -13,6 +13,7 @@ import { jobOf, type PlanStatus } from "./plans.ts";
 
 /** A host with it obeys the `only` of a job, and reports on requested runs. */
 export const JOB_VMS_CAPABILITY = "backup_job_vms";
+export const JOB_DRILLS_CAPABILITY = "job_drills";
 
 const HOSTS_AT_ONCE = 32;
 const ANSWER_MS = 5_000;

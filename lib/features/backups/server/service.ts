@@ -15,6 +15,7 @@ import { findBitmaps } from "../../../vm/changes/bitmap_removal.ts";
 import type { VmHooks } from "../../../vm/interfaces/hooks.ts";
 import type { BackupsOptions } from "./backups.ts";
 import type { DrillsOptions } from "./drills.ts";
+import { jobDrills } from "./job_drills.ts";
 import type { BackupObjects } from "./objects.ts";
 import type { BackupPlan, CheckRule, PlanStatus, Track } from "./plans.ts";
 import type { CheckSchedule } from "./check_schedule.ts";
@@ -169,7 +170,7 @@ export class BackupService implements LazyBackups {
       this.#rules<CheckRule>((custom) => {
         const everyMs = intervalOf(custom, field);
         return everyMs === undefined ? undefined : { everyMs };
-      }, pulled?.(field))
+      }, [...pulled?.(field) ?? [], ...field === "test" ? this.#jobDrills() : []])
     );
     if (verified === undefined && tested === undefined) return;
     const checker = this.#checker ??= await this.#checks();
@@ -177,6 +178,14 @@ export class BackupService implements LazyBackups {
       verified && checker.verify(verified, track),
       tested && checker.test(tested, track, this.drills),
     ]);
+  }
+
+  #jobDrills(): ReadonlyMap<string, CheckRule> {
+    const { backupServices, inventory, monitor } = this.#o;
+    return jobDrills(
+      backupServices.backupJobs.cached.values(),
+      (job) => vmsOfJob(inventory, job, monitor.uuid),
+    );
   }
 
   /** Looks for missing files in the older backups of the VMs that have just been backed up or verified. */

@@ -28,7 +28,7 @@ import { localTimeZone } from "../../../page/widgets/schedule.tsx";
 import { JobResults } from "./job_results.tsx";
 import { showDialog } from "../../../page/parts/overlays.tsx";
 
-export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => edit() };
+export const ADD_JOB: Offer = { label: "Add backup job", may: "admin", run: () => editJob() };
 
 export function BackupJobs(): JSX.Element {
   const { value, error } = useListed("GET /backup-jobs", { query: { skipped: true } });
@@ -59,7 +59,7 @@ export function BackupJobs(): JSX.Element {
           may: enabled && "viewer",
           run: () => showDialog(() => <JobResults name={name} />),
         },
-        { label: "Edit", may: "admin", run: () => edit(name) },
+        { label: "Edit", may: "admin", run: () => editJob(name) },
         confirmed("Delete", `job ${name}`, {
           isDangerous: true,
           call: call("DELETE /backup-jobs/{name}", { name }),
@@ -77,7 +77,7 @@ export function BackupJobs(): JSX.Element {
   );
 }
 
-async function edit(old?: string): Promise<void> {
+export async function editJob(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /objects/backup-jobs/{name}", { name: old }) : undefined;
   const job = { ...JOB_DEFAULTS, ...read?.value.spec as Partial<BackupJob> };
   const [choices, targets] = await Promise.all([backupPoolChoices(), ask("GET /backup-targets")]);
@@ -96,6 +96,7 @@ async function edit(old?: string): Promise<void> {
     allowstall: job.allowstall ?? false,
     compress: job.compress ?? false,
     fullevery: `${job.fullevery ?? 0}`,
+    testdays: `${job.testdays ?? 0}`,
   };
   const timezone = localTimeZone();
   showForm({
@@ -116,6 +117,7 @@ async function edit(old?: string): Promise<void> {
       ...retentionFields().map((field) => ({ ...field, isHalf: !!field.isAdvanced })),
       { key: "parallel", label: "Parallel backups per host", isHalf: true, isAdvanced: true },
       { key: "fullevery", label: "Full backup every N runs (0: never)", isHalf: true, isAdvanced: true },
+      { key: "testdays", label: "Drill every N days (0: never)", isHalf: true, isAdvanced: !job.testdays },
       { key: "maxhosts", label: "Hosts at a time (0: all)", isHalf: true, isAdvanced: true },
       {
         key: "allowstall",
@@ -132,6 +134,7 @@ async function edit(old?: string): Promise<void> {
       const { pool = old ? undefined : v.pool, target, compress, allowstall } = edits;
       const maxhosts = countIn(edits, "maxhosts", 0);
       const fullevery = countIn(edits, "fullevery", 0);
+      const testdays = countIn(edits, "testdays", 0);
       const parallel = countIn(edits, "parallel", 1);
       const coverage = coverageChange(edits, v);
       const body = {
@@ -142,6 +145,7 @@ async function edit(old?: string): Promise<void> {
         parallel,
         compress,
         fullevery,
+        testdays,
         maxhosts,
         allowstall,
       };
@@ -151,6 +155,7 @@ async function edit(old?: string): Promise<void> {
         ...flags({ pool, target: orNone(target), parallel }),
         ...flags({ compress, "no-compress": compress === false, "full-every": fullevery }),
         ...flags({
+          "test-days": testdays,
           "max-hosts": maxhosts,
           "allow-stall": allowstall,
           "no-allow-stall": allowstall === false,
