@@ -4,10 +4,12 @@ import { VirtxError } from "../model/error.ts";
 import { msg, safe } from "../model/message.ts";
 import { installCommand } from "../posix/distribution.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import { applianceForSandbox } from "./guestfs_appliance.ts";
 
 export const GUESTFISH = "/usr/bin/guestfish";
 /** Settings for hosts on which libguestfs finds no kernel or appliance by itself. */
 const INHERITED = /^(LIBGUESTFS_(PATH|CACHEDIR|BACKEND_SETTINGS|MEMSIZE)|SUPERMIN_\w+)$/;
+const OWN_APPLIANCE = /^(LIBGUESTFS_PATH|SUPERMIN_\w+)$/;
 const SANDBOX = "on,obsolete=deny,elevateprivileges=deny,spawn=deny,resourcecontrol=deny";
 /** The first launch builds the appliance, and may have to emulate it. */
 const SILENCE_MS = 900_000;
@@ -73,6 +75,9 @@ export class Guestfish implements AsyncDisposable {
 
   /** Boots the appliance with the drives that were added. */
   async launch(): Promise<void> {
+    const isChosen = Object.keys(Deno.env.toObject()).some((name) => OWN_APPLIANCE.test(name));
+    const appliance = isChosen ? undefined : await applianceForSandbox();
+    if (appliance !== undefined) await this.ask("set-path", appliance);
     await this.ask("config", "-sandbox", SANDBOX);
     await this.ask("run");
   }

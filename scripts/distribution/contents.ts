@@ -59,7 +59,7 @@ if ${HAS_SYSTEMD}; then systemctl daemon-reload && systemctl try-restart virtxd-
 /** Shell commands for before a removal. The keys, the settings and the VMs stay. */
 export const BEFORE_REMOVAL =
   `if ${HAS_SYSTEMD}; then systemctl disable --now virtxd.service virtxd-network.service || true; systemctl stop virtxd-guests.service || true; fi
-rm -rf /var/cache/virtxd`;
+rm -rf /var/cache/virtxd /var/cache/virtxd-guestfs`;
 
 /**
  * Writes the files of the package below a directory that stands for /.

@@ -34,8 +34,9 @@ Priority: optional
 Installed-Size: ${await installedKiB(root)}
 Depends: libc6, libgcc-s1
 Recommends: libvirt-daemon-system (>= 9), ${qemu}, qemu-utils, serf,
- ca-certificates, dnsmasq-base, iproute2, nftables, openssh-client, pci.ids, procps, python3-virt-firmware
-Suggests: guestfish, gocryptfs, rclone, restic
+ ca-certificates, dnsmasq-base, iproute2, nftables, openssh-client, pci.ids, procps, python3-virt-firmware,
+ guestfish, nfs-common
+Suggests: gocryptfs, rclone, restic
 Description: ${[SUMMARY, ...DESCRIPTION].join("\n ")}
 `;
   const script = (action: string, commands: string) =>

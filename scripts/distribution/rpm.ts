@@ -62,6 +62,7 @@ Recommends: (libvirt-daemon-kvm or libvirt-daemon-qemu), (qemu-img or qemu-tools
 Recommends: libvirt-daemon-proxy
 ${hasSerf ? "Provides: bundled(hashicorp-serf)" : "Recommends: hashicorp-serf"}
 Recommends: dnsmasq, hwdata, (iproute or iproute2), nftables, openssh-clients, python3-virt-firmware
+Recommends: libguestfs, (nfs-utils or nfs-client)
 
 %description
 ${DESCRIPTION.join("\n")}
