@@ -33,7 +33,10 @@ export interface StorageServices {
   readonly luns?: LunUseCases;
   readonly volumePools?: VolumePoolUseCases;
   readonly networkPools?: NetworkPoolUseCases;
-  readonly poolChecks?: Pick<PoolChecking, "probe" | "failedChecks" | "isBackupsOnly">;
+  readonly poolChecks?: Pick<
+    PoolChecking,
+    "probe" | "failedChecks" | "isBackupsOnly" | "isMountPoint" | "assignHost" | "nfsMounts"
+  >;
   readonly poolFiles?: PoolFileUseCases;
   readonly iscsiSessions?: IscsiSessionUseCases;
   readonly leases?: LeaseUseCases;

@@ -21,7 +21,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   BackupDisk: { path: "string", id: "string?", bytes: "number", physical: "number", parent: "string", why: "string" },
   BackupFiles: { items: "GuestFile[]", filesystems: "BackupFilesystem[]" },
   BackupFilesystem: { device: "string", type: "string" },
-  BackupJob: { selector: "BackupJobSelector", exclude: "string[]", schedule: "string", timezone: "string", keep: "BackupJobKeep", enabled: "boolean", only: "string[]?", pool: "string", bandwidth: "number", parallel: "number", maxhosts: "number", target: "string", allowstall: "boolean?", compress: "boolean?", fullevery: "number?", name: "string", since: "number", requested: "number", vms: "number", next: "number" },
+  BackupJob: { selector: "BackupJobSelector", exclude: "string[]", schedule: "string", timezone: "string", keep: "BackupJobKeep", enabled: "boolean", only: "string[]?", pool: "string", bandwidth: "number", parallel: "number", maxhosts: "number", target: "string", allowstall: "boolean?", compress: "boolean?", fullevery: "number?", testdays: "number?", name: "string", since: "number", requested: "number", vms: "number", next: "number" },
   BackupJobKeep: { last: "number?", daily: "number?", weekly: "number?", monthly: "number?", yearly: "number?" },
   BackupJobList: { items: "BackupJob[]", uncovered: "BackupJobListUncoveredItem[]", skipped: "BackupJobListSkippedItem[]?" },
   BackupJobListSkippedItem: { uuid: "string", name: "string", disks: "string[]" },

@@ -116,6 +116,9 @@ export async function serveApi(
       probe: lazyPoolProbe(held, context, parts),
       failedChecks: storage.pools.failedChecks,
       isBackupsOnly: (path) => storage.pools.isBackupsOnly(path),
+      isMountPoint: (path) => storage.pools.isMountPoint(path),
+      assignHost: (path, host) => storage.pools.assignHost(path, host),
+      nfsMounts: () => parts.features.apiPorts.nfsMounts?.(),
     },
     poolFiles: lazyPoolFiles(held, context, parts),
     iscsiSessions: new IscsiSessions({

@@ -12,6 +12,7 @@ import { snapshotJobsFeature } from "./snapshot_jobs/server.ts";
 import { teamsFeature } from "./teams/server.ts";
 import { tunnelsFeature } from "./tunnels/server.ts";
 import { adoptionFeature } from "./adoption/server.ts";
+import { nasFeature } from "./nas/server.ts";
 import { importsFeature } from "./imports/server.ts";
 import { clusterTestFeature } from "./cluster_test/server.ts";
 import { hostFactsFeature } from "./host_facts/server.ts";
@@ -35,6 +36,7 @@ export const SERVER_FEATURES: readonly ServerFeature[] = [
   historyFeature,
   replicationFeature,
   adoptionFeature,
+  nasFeature,
   importsFeature,
   clusterTestFeature,
   supportBundleFeature,

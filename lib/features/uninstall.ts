@@ -8,6 +8,7 @@ import { BACKUPS_DEPENDENCIES } from "./backups/uninstall.ts";
 import { HA_DEPENDENCIES } from "./ha/uninstall.ts";
 import { IMPORTS_DEPENDENCIES } from "./imports/uninstall.ts";
 import { ISOLATION_DEPENDENCIES } from "./isolation/uninstall.ts";
+import { NAS_DEPENDENCIES } from "./nas/uninstall.ts";
 import { NETWORKS_DEPENDENCIES } from "./networks/uninstall.ts";
 import { NOTIFICATIONS_DEPENDENCIES } from "./notifications/uninstall.ts";
 import { REPLICATION_DEPENDENCIES } from "./replication/uninstall.ts";
@@ -28,6 +29,7 @@ export const FEATURE_DEPENDENCIES: Readonly<Record<string, readonly Dependency[]
   imports: IMPORTS_DEPENDENCIES,
   isolation: ISOLATION_DEPENDENCIES,
   launch: "makes ordinary VMs and images",
+  nas: NAS_DEPENDENCIES,
   networks: NETWORKS_DEPENDENCIES,
   notifications: NOTIFICATIONS_DEPENDENCIES,
   opentofu: "is a client",

@@ -16,6 +16,7 @@ const PACKAGES: Readonly<Record<string, Partial<Record<Family, string>>>> = {
   "iproute2": { rhel: "iproute" },
   "libvirt-daemon-system": { rhel: "libvirt-daemon-kvm", suse: "libvirt-daemon-qemu libvirt-daemon-proxy" },
   "libvirt-sanlock": { rhel: "libvirt-lock-sanlock", suse: "libvirt-lock-sanlock" },
+  "nfs-common": { rhel: "nfs-utils", suse: "nfs-client" },
   "open-iscsi": { rhel: "iscsi-initiator-utils" },
   "openssh-client": { rhel: "openssh-clients", suse: "openssh-clients" },
   "qemu-block-extra": { rhel: "libiscsi", suse: "qemu-block-iscsi" },

@@ -56,7 +56,10 @@ export interface PoolWatchOptions {
   readonly libc: Pick<Libc, "readKernelFile" | "findKernelFile">;
   /** The shared storage, /vms. */
   readonly tree: Tree;
-  readonly pools: Pick<Pools, "mounted" | "intruderAt" | "recorded" | "failures" | "isBackupsOnly">;
+  readonly pools: Pick<
+    Pools,
+    "mounted" | "intruderAt" | "recorded" | "failures" | "isBackupsOnly" | "assignedHost"
+  >;
   readonly encryptionOf?: (mount: Mount) => Promise<PoolEncryption>;
   /** Why the storage at /vms itself cannot be used. */
   readonly fault: () => PoolFault | undefined;
@@ -92,6 +95,7 @@ interface Pool {
   /** What checks have proved against it, as last read. */
   failures: readonly HostFailure[];
   isBackupsOnly?: boolean;
+  assignedHost?: string | undefined;
   /** With the ID of the mount that it was found for, and when (performance.now). */
   encryption?: { readonly kind: PoolEncryption; readonly mount: string; readonly at: number };
   /** Reads these. That is apart from the measurement, so that a slow /vms does not count against the pool. */
@@ -157,6 +161,7 @@ export class PoolWatch implements Disposable {
         client: pool.isMounted && mount?.type === "nfs4" ? nfsClientName(this.#o.libc) : undefined,
         ...pool.isMounted && pool.failures.length > 0 && { failures: pool.failures },
         ...pool.isBackupsOnly && { isBackupsOnly: true },
+        ...pool.assignedHost && { assignedHost: pool.assignedHost },
         ...pool.isMounted && pool.encryption && pool.encryption.mount === mount?.id &&
           { encryption: pool.encryption.kind },
       };
@@ -282,6 +287,7 @@ export class PoolWatch implements Disposable {
     try {
       pool.failures = pool.isMounted ? await pools.failures(path) : [];
       pool.isBackupsOnly = await pools.isBackupsOnly(path);
+      pool.assignedHost = await pools.assignedHost(path);
     } catch (error) {
       if (isDefect(error)) throw error;
       return; // what was last read stands, and the pool's health reports the cause

@@ -29,6 +29,7 @@ export interface PoolsOptions {
   readonly libc: Pick<Libc, "readKernelFile">;
   /** The shared storage, /vms. */
   readonly tree: Tree;
+  readonly hostUuid?: string;
   /** Fault points: `pool.` and `recorded`, `identified`, `added`, `unrecorded`, `forgotten`. */
   readonly fault?: FaultHook | undefined;
 }
@@ -186,12 +187,29 @@ export class Pools {
       (await tree.files.names(tree.at(RECORDS))).includes(basename(backupsRecordOf(pool)));
   }
 
+  /** Makes a pool that of a single host, which the others do not miss. Undefined gives it to all. */
+  async assignHost(path: string, host: string | undefined): Promise<void> {
+    const { tree } = this.#o;
+    const former = await this.assignedHost(path);
+    if (former === host) return;
+    if (former !== undefined) await tree.files.unlink(tree.at(hostRecordOf(path, former)));
+    if (host !== undefined) await this.#createRecord(hostRecordOf(path, host));
+    else await tree.files.syncDirectory(tree.at(RECORDS));
+  }
+
+  async assignedHost(pool: string): Promise<string | undefined> {
+    const { tree } = this.#o;
+    if (pool === SHARED_ROOT || (await tree.missing(RECORDS)).length > 0) return undefined;
+    return hostAmong(await tree.files.names(tree.at(RECORDS)), pool);
+  }
+
   /** Removes the records of a mount point, which is an ordinary directory from then on. */
   async forget(path: string): Promise<void> {
     const { tree } = this.#o;
     await this.remember();
     await tree.files.unlink(tree.at(recordOf(path)));
     await tree.files.unlink(tree.at(backupsRecordOf(path)));
+    await this.assignHost(path, undefined);
     await this.#o.fault?.("pool.unrecorded");
     // This one is last because it keeps the pool in the lists, so that the request can be repeated.
     await tree.files.unlink(tree.at(idRecordOf(path)));
@@ -199,14 +217,19 @@ export class Pools {
     await this.#o.fault?.("pool.forgotten");
   }
 
-  /** The mount points that are recorded with an id. Earlier versions did not record the path. */
+  /**
+   * The mount points that are recorded with an id, except those that are assigned to another host. Earlier
+   * versions did not record the path.
+   */
   async recorded(): Promise<readonly string[]> {
     const { tree } = this.#o;
     if ((await tree.missing(RECORDS)).length > 0) return [];
     const paths: string[] = [];
-    for (const name of (await tree.files.names(tree.at(RECORDS))).filter((name) => name.endsWith(".json"))) {
+    const names = await tree.files.names(tree.at(RECORDS));
+    for (const name of names.filter((name) => name.endsWith(".json"))) {
       const { path = "" } = await this.#idIn(`${RECORDS}/${name}`) ?? {};
-      if (isPoolPath(path) && idRecordOf(path) === `${RECORDS}/${name}`) paths.push(path);
+      if (!isPoolPath(path) || idRecordOf(path) !== `${RECORDS}/${name}`) continue;
+      if ([undefined, this.#o.hostUuid].includes(hostAmong(names, path))) paths.push(path);
     }
     return paths;
   }
@@ -408,6 +431,17 @@ function recordOf(path: string): string {
 /** The record that a pool is only for backups, another empty file. */
 function backupsRecordOf(path: string): string {
   return `${recordOf(path)}.backups`;
+}
+
+/** The record that only one host mounts a pool, another empty file. */
+function hostRecordOf(path: string, host: string): string {
+  return `${recordOf(path)}.host-${host}`;
+}
+
+/** The host that a pool is assigned to, by the names of all records. */
+function hostAmong(names: readonly string[], path: string): string | undefined {
+  const prefix = basename(hostRecordOf(path, ""));
+  return names.find((name) => name.startsWith(prefix))?.slice(prefix.length);
 }
 
 /** The record of the id that the file system at a mount point has to have. */

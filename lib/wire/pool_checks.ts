@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SHARED_ROOT } from "../model/paths.ts";
-import { exportAdvice, isPoolPath, POOL_PATH_RULE } from "../model/storage/pool.ts";
+import { looksLikeShare, NFS_EXAMPLE, parseNfsExport } from "../model/storage/nfs_export.ts";
+import { isPoolPath, POOL_PATH_RULE } from "../model/storage/pool.ts";
 import { int64, text, Uuid } from "./fields.ts";
 import { PoolWarningSchema } from "./storage.ts";
 import * as z from "./zod.ts";
@@ -12,13 +13,28 @@ export const POOL_STEP_PATH = "/cluster/pool-step";
 /** How many locks of other hosts a host tries. */
 export const LOCKS_TRIED = 3;
 
+export const NfsSourceSchema = z.string().max(1_300).refine(
+  (given) => typeof parseNfsExport(given) !== "string",
+  { error: ({ input }) => String(parseNfsExport(String(input))) },
+);
+
 /** The body of StorageAdd. */
 export const PoolAdditionSchema = z.strictObject({
-  path: z.string().refine(isPoolPath, { error: ({ input }) => exportAdvice(`${input}`) ?? POOL_PATH_RULE })
+  path: z.string().refine(isPoolPath, {
+    error: ({ input }) =>
+      looksLikeShare(`${input}`) ? `${POOL_PATH_RULE}; an NFS export is the source` : POOL_PATH_RULE,
+  })
     .openapi({
-      description: "Where all hosts have mounted it, below /vms/ds",
+      description: "Its mount point, below /vms/ds",
       example: "/vms/ds/fast",
     }),
+  source: NfsSourceSchema.optional().openapi({
+    description: "An NFS export that the hosts are to mount there, now and at each boot",
+    example: NFS_EXAMPLE,
+  }),
+  host: Uuid.optional().openapi({
+    description: "The only host that is to mount the source. By default all do",
+  }),
   backups_only: z.boolean().optional().openapi({
     description:
       "true: it takes no disks, and its locks are not checked. false: it takes disks again. By default it stays as it is",

@@ -70,7 +70,8 @@ const PoolSchema = z.object({
   }),
   fence: z.literal(true).optional().openapi({ description: "Persistent reservations fence the LUN as well" }),
   assigned: Uuid.optional().openapi({
-    description: "The host that an administrator has named for a LUN. Missing: that of its VM",
+    description:
+      "The host that an administrator has named for a LUN or an NFS pool. Missing: that of its VM, or all",
   }),
   wipe: z.object({ state: z.enum(["running", "unfinished"]), host: Uuid }).optional().openapi({
     description: "A wipe of a LUN that has not completed",

@@ -47,6 +47,8 @@ export const OTHER_TEXTS: Readonly<Record<string, Readonly<Record<string, readon
     "features/networks/server/agent/dnsmasq.ts": ["cannot read"],
     "features/networks/server/agent/stale_leases.ts": ["REFUSAL"],
     "features/networks/server/host_firewall.ts": ["DROPS_THE_REST", "hook input", "ct status"],
+    "features/nas/server/refusals.ts": ["access denied", "not supported"],
+    "features/nas/server/units.ts": ["incorrect mount option"],
     "iscsi/initiator.ts": ["(\\d+)"],
     "iscsi/probe.ts": ["LOGICAL_UNIT_NOT_SUPPORTED"],
     "serf/agent.ts": ["SPREADING"],
@@ -54,6 +56,7 @@ export const OTHER_TEXTS: Readonly<Record<string, Readonly<Record<string, readon
   "it is a stored format, a command or a field's path, which is never reworded": {
     "client/audit.ts": ["forwarded to "],
     "features/adoption/server/mount_units.ts": ["MARK"],
+    "features/nas/server/units.ts": ["MARK"],
     "features/replication/server/remotes/link.ts": ["FOR_THE_CALLER"],
     "page/screens/definition_form.tsx": ["custom virtx"],
     "serve/self_test.ts": ["doctype"],

@@ -53,6 +53,8 @@ export interface LabOptions {
   readonly platform?: LabRecord["platform"];
   /** See {@link LabRecord.sanlock}. Only for a new lab. Implied by `watchdog`. */
   readonly sanlock?: boolean;
+  /** See {@link LabRecord.packages}. Only for a new lab. */
+  readonly packages?: readonly string[];
   /** See {@link LabRecord.watchdog}. Only for a new lab. */
   readonly watchdog?: boolean;
   /** See {@link LabRecord.timeScale}. It applies to the daemons that start from now on. */
@@ -225,6 +227,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     throw new Error("Real hosts share one NFS server, so they cannot form several sites");
   }
   const watchdog = (old ?? options).watchdog ?? false;
+  const { packages } = old ?? options;
   const sanlock = watchdog || ((old ?? options).sanlock ?? false);
   const subnet = old?.subnet ?? await chooseSubnet(name, others);
   const hosts: HostRecord[] = [...(old?.hosts ?? [])];
@@ -251,6 +254,7 @@ async function plan(options: LabOptions): Promise<LabRecord> {
     ...(real && { real }),
     ...(platform && { platform }),
     ...(sanlock && { sanlock }),
+    ...(packages && { packages }),
     ...(watchdog && { watchdog }),
     ...(timeScale !== undefined && { timeScale }),
     ...(owner && { owner }),

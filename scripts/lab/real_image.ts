@@ -13,11 +13,13 @@ const SUITES = ["bookworm", "trixie"] as const;
 const PACKAGES = ["systemd-sysv", "dbus", "libpam-systemd", "openssh-server", "nfs-kernel-server"];
 const FRESH_ROOT = `${ROOT}/scripts/fresh_root.sh`;
 const REAL_ROOT = fileURLToPath(new URL("real_root.sh", import.meta.url));
-/** Debian has ZFS in contrib, and its ordinary kernel has ext4 as a module. */
-const STORAGE_PREAMBLE = `sed -i 's/ main$/ main contrib/' /etc/apt/sources.list && apt-get update
-mkdir -p /usr/share/initramfs-tools/modules.d
+/** Debian's ordinary kernel, which some packages bring along, has ext4 as a module. */
+const EXT4_PREAMBLE = `mkdir -p /usr/share/initramfs-tools/modules.d
 printf 'crc32c_generic\\next4\\n' >/usr/share/initramfs-tools/modules.d/root
 `;
+/** Debian has ZFS in contrib. */
+const STORAGE_PREAMBLE = `sed -i 's/ main$/ main contrib/' /etc/apt/sources.list && apt-get update
+${EXT4_PREAMBLE}`;
 /** The size of the disk. The image only takes the space that is used. */
 const DISK_SIZE = "8G";
 /** Unpacking and configuring Debian's packages takes minutes. */
@@ -45,11 +47,18 @@ export async function installLine(first: string = "libvirt", page: string = "ins
  * Returns the image of a real host: a Debian on which the manual's packages were installed. It is made once,
  * and kept under a name that changes with what it is made of.
  * @param index of the host in its lab
+ * @param packages further ones
  */
-export async function realImage(index: number, hasSanlock: boolean, progress: Progress): Promise<RealImage> {
+export async function realImage(
+  index: number,
+  hasSanlock: boolean,
+  progress: Progress,
+  packages: readonly string[] = [],
+): Promise<RealImage> {
   const suite = SUITES[index % SUITES.length] ?? SUITES[0];
   const leases = hasSanlock ? (await installLine("sanlock", "storage/leases.md")).split(" ").slice(2) : [];
-  return await debianImage(suite, [await installLine(), ...leases].join(" "), progress);
+  const install = [await installLine(), ...leases, ...packages].join(" ");
+  return await debianImage(suite, install, progress, packages.length > 0 ? EXT4_PREAMBLE : "");
 }
 
 /** The image of a Debian 13 that also has the SELinux policy. The kernel's parameters turn that on. */

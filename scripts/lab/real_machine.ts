@@ -55,7 +55,7 @@ const EMULATOR_PACKAGES = ["qemu-system-x86", "qemu-system-arm"];
 export async function realMachine(lab: LabRecord, index: number, progress: Progress): Promise<RealMachine> {
   if (lab.platform === undefined) {
     return {
-      image: await realImage(index, lab.sanlock ?? false, progress),
+      image: await realImage(index, lab.sanlock ?? false, progress, lab.packages),
       emulator: ["qemu-system-x86_64", "-machine", "q35,accel=tcg", "-cpu", STOCK_CPU],
       parameters: ["console=ttyS0"],
       clock: "instructions",

@@ -47,6 +47,8 @@ export interface LabRecord {
   readonly platform?: Platform;
   /** Whether hosts have sanlock and libvirt's plugin for it. On bare hosts it is installed, and no more. */
   readonly sanlock?: boolean;
+  /** Debian packages that real hosts without a platform have beside those of the manual. */
+  readonly packages?: readonly string[];
   /** Whether hosts have a watchdog device, see watchdog.ts. */
   readonly watchdog?: boolean;
   /** The factor for virtxd's polling and retry periods, see lib/std/time_scale.ts. */

@@ -43,6 +43,7 @@ export const QUICK_SHARES: ReadonlyMap<string, number> = new Map(
     "matrix": 0.25,
     "maximums": 0.35,
     "nfs": 0.85,
+    "features/nas/real_nfs": 0.7,
     "nfs_hosts": 0.75,
     "packages": 0.35,
     "page": 0.9,

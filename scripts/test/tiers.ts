@@ -21,6 +21,7 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/imports/live_import",
   "features/isolation/links",
   "features/launch/crash",
+  "features/nas/cluster",
   "features/networks/networks",
   "features/notifications/notifications",
   "features/opentofu/provider",

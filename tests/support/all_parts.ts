@@ -86,6 +86,8 @@ export const ALL_PARTS = {
   networkPools: { paths: [] as readonly string[] } as NetworkPoolUseCases,
   poolChecks: {
     isBackupsOnly: () => Promise.resolve(false),
+    isMountPoint: () => Promise.resolve(false),
+    assignHost: () => Promise.resolve(),
     probe: () => Promise.reject(new Error("no pool is checked")),
     failedChecks: { read: () => Promise.resolve([]), replace: () => Promise.resolve() },
   },

@@ -62,6 +62,28 @@ export interface GuestPorts {
   connect(vm: string, port: number): Promise<Deno.TcpConn>;
 }
 
+/** The NFS exports that virtxd has had mounted. Hosts are given by their UUIDs. */
+export interface NfsMounts {
+  /**
+   * Leaves out the hosts that do not answer, unless none does.
+   * @param undo gets the removal of the mounts that are new, also if this throws
+   * @throws VirtxError conflict
+   */
+  mount(
+    path: string,
+    source: string,
+    hosts: readonly string[],
+    undo: AsyncDisposableStack,
+    mode: Mode,
+  ): Promise<void>;
+  /** Those of the hosts whose mount is ours. @throws VirtxError conflict: one of them cannot give it up */
+  ownersOf(path: string, hosts: readonly string[]): Promise<readonly string[]>;
+  /** @throws VirtxError conflict: it is in use on a host */
+  unmount(path: string, hosts: readonly string[]): Promise<void>;
+  /** For a directory at which no host has a mount. It stays unless it is empty. */
+  removeMountPoint(path: string): Promise<void>;
+}
+
 /** A mail with both of its bodies. */
 export interface SummaryMail {
   readonly subject: string;
@@ -74,6 +96,7 @@ export interface ApiPorts {
   networks?: NetworkPermissions;
   networkSetup?: NetworkSetup;
   teamClaims?: TeamClaims;
+  nfsMounts?: () => Promise<NfsMounts>;
   guestPorts?: GuestPorts;
   /** Ends the login of a request's sender at all hosts. Returns a warning if it could not. */
   signOut?: (exchange: Exchange) => Promise<MessageLike | undefined>;

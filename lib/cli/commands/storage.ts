@@ -94,9 +94,10 @@ export const STORAGE_COMMANDS: readonly Command[] = [
   },
   {
     path: ["storage", "add"],
-    summary: "Add a file system, a LUN or a Ceph pool for disks",
+    summary: "Add a NAS, a file system, a LUN or a Ceph pool",
     description:
-      "Mount a file system on every host at the same directory below /vms/ds. It is checked as by virtx " +
+      "An NFS export is given as SERVER:/DIRECTORY. The hosts mount it below /vms/ds, now and at each boot. " +
+      "Mount any other file system yourself, on every host at the same directory there. It is checked as by virtx " +
       "storage check, and only added if no host fails. From then on no host takes the empty mount point, " +
       "or another file system, for the pool. Hosts that are off or have an earlier version are named, " +
       "and not checked.\n\n" +
@@ -105,13 +106,19 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       "A Ceph pool is given as rbd://USER@MONITOR[,MONITOR…]/POOL, with the key of that user.",
     arguments: [{
       name: "path",
-      summary: "A mount point, where fast stands for /vms/ds/fast; the path or WWN of a LUN; or a URL",
+      summary:
+        "An NFS export; a mount point, where fast stands for /vms/ds/fast; the path or WWN of a LUN; or a URL",
       kind: "word",
     }],
     flags: [{
       name: "name",
       value: "<name>",
-      summary: "The name of an LVM pool. Default: lun- and the end of its WWN",
+      summary: "The pool's name. Default: that of the NFS directory, or lun- and the end of the WWN",
+    }, {
+      name: "host",
+      value: "<host>",
+      kind: "host",
+      summary: "Mount the NFS export only on this host",
     }, {
       name: "file",
       value: "<file>",
@@ -124,6 +131,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       summary: "Let such a pool take disks, if its locks pass the check",
     }],
     examples: [
+      { command: "virtx storage add nas:/volume1/backups --backups-only", summary: "A NAS for backups" },
       { command: "virtx storage add /vms/ds/fast", summary: "Then --disk pool=fast uses it" },
       {
         command: "virtx storage add 600a098038303053 --name san",
@@ -165,7 +173,8 @@ export const STORAGE_COMMANDS: readonly Command[] = [
     path: ["storage", "forget"],
     summary: "Remove an unused pool",
     description:
-      "First move or delete the disks of VMs, and unmount it on every host. Its files are not touched. " +
+      "First move or delete the disks of VMs. What virtx storage add has mounted is unmounted; any other " +
+      "mount you must remove first. Its files are not touched. " +
       "Afterwards its mount point is an ordinary directory, or another file system can be added " +
       "there.\n\n" +
       "An LVM pool must have no volumes, and is an ordinary LUN afterwards. With --force the LUN is left " +

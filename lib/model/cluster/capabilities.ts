@@ -8,6 +8,7 @@ import { entryOf, HARDWARE_FIELDS } from "../vm_fields.ts";
 
 export const BACKUP_POOLS_CAPABILITY = "backup_pools";
 export const HOST_OFFER_CAPABILITY = "host_offer";
+export const NFS_MOUNTS_CAPABILITY = "nfs_mounts";
 export const ISOLATION_CAPABILITY = "isolation";
 
 export const COLD_COPIES_CAPABILITY = "cold_copies";

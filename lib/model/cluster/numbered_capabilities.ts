@@ -14,4 +14,6 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   "problem_mutes",
   "host_offer",
   "first_switchover",
+  "nfs_mounts",
+  "job_drills",
 ];

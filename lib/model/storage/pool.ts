@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { v5 as namedUuid } from "uuid";
 import { inNetworkPool } from "./disk_ref.ts";
-import { IMAGES_ROOT, isBelow, isOwn } from "../paths.ts";
+import { IMAGES_ROOT, isBelow, isOwn, SEEDS_ROOT, VARIABLES_ROOT } from "../paths.ts";
 
 /**
  * What a pool of files is, by the type of its file system:
@@ -114,6 +114,8 @@ export interface PoolView {
   /** What checks have proved against it. */
   readonly failures?: readonly HostFailure[];
   readonly isBackupsOnly?: boolean;
+  /** The UUID of the only host that mounts it. */
+  readonly assignedHost?: string;
   readonly encryption?: PoolEncryption | undefined;
 }
 
@@ -126,16 +128,19 @@ export function isPoolPath(path: string): boolean {
   return isBelow(path, IMAGES_ROOT) && isPlain && !isOwn(path) && path.length <= 1_024 && path.isWellFormed();
 }
 
-/** What to do if a user names an NFS export instead of a mount point. Undefined for any other text. */
-export function exportAdvice(text: string): string | undefined {
-  const match = /^(?:nfs:\/\/([^/\s]+)|([^/\s]+):(?!\/\/))(\/\S*)$/.exec(text);
-  if (match === null) return undefined;
-  const server = match[1] ?? match[2];
-  const directory = match[3] ?? "";
-  const name = /[\w.-]+(?=\/*$)/.exec(directory)?.[0].replace(/^\.+/, "") || "nfs";
-  const path = `${IMAGES_ROOT}/${name}`;
-  return `is an NFS export, which virtxd does not mount itself. On every host, add "${server}:${directory} ` +
-    `${path} nfs vers=4.2,hard,_netdev 0 0" to /etc/fstab and run "mkdir -p ${path} && mount ${path}". Then add ${path}`;
+/** For a pool that virtxd mounts. */
+export function poolNameProblem(name: string): string | undefined {
+  if (!/^[A-Za-z0-9][\w.-]{0,39}$/.test(name)) {
+    return "must be at most 40 of A-Z a-z 0-9 _ . -, and begin with a letter or digit";
+  }
+  return [SEEDS_ROOT, VARIABLES_ROOT].includes(`${IMAGES_ROOT}/${name}`) ? "is reserved" : undefined;
+}
+
+/** Why virtxd does not mount anything at a path. */
+export function mountPointProblem(path: string): string | undefined {
+  if (!isBelow(path, IMAGES_ROOT)) return POOL_PATH_RULE;
+  const problem = poolNameProblem(path.slice(IMAGES_ROOT.length + 1));
+  return problem && `has a name that ${problem}`;
 }
 
 /** The id of a pool, which follows from its path: a UUID of version 5 for its file URL (RFC 9562 §5.5). */

@@ -4,9 +4,16 @@ import { nameList } from "../../cli/output/human.ts";
 import { sizeText } from "../../cli/views/pool_words.ts";
 import { type PoolItem, poolList } from "../../client/storage.ts";
 import type { PoolCheck } from "../../model/api.gen.ts";
-import { SHARED_ROOT } from "../../model/paths.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../../model/paths.ts";
 import { isPathPattern } from "../../model/storage/device_pattern.ts";
-import { exportAdvice } from "../../model/storage/pool.ts";
+import {
+  defaultPoolName,
+  looksLikeShare,
+  NFS_EXAMPLE,
+  nfsSource,
+  parseNfsExport,
+} from "../../model/storage/nfs_export.ts";
+import { poolNameProblem } from "../../model/storage/pool.ts";
 import { useJson } from "../live/answers.ts";
 import { ask } from "../live/api.ts";
 import { call } from "../live/calls.ts";
@@ -14,7 +21,7 @@ import { useListed } from "../live/listed.ts";
 import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
-import { FormDialog, showForm, showReport } from "../parts/form_dialog.tsx";
+import { FormDialog, type Plan, showForm, showReport } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { showDialog } from "../parts/overlays.tsx";
 import { Badge } from "../parts/states.tsx";
@@ -24,7 +31,13 @@ import { POOL_KIND_WORDS, PoolHealth, PoolSpace } from "./pool_parts.tsx";
 import { invalid, NAME } from "./values.ts";
 import { advised } from "../parts/advice.tsx";
 
+const FILE_KINDS = [["nfs", "NAS (NFS)"], ["files", "Mounted file system"]] as const;
+
 export const ADD_POOL: Offer = { label: "Add pool", may: "admin", run: () => showDialog(() => <PoolForm />) };
+
+export function addBackupPool(): void {
+  showDialog(() => <PoolForm isForBackups />);
+}
 
 export const ALLOW_LUNS: Offer = { label: "Allow LUNs", may: "admin", run: () => allowLuns("") };
 
@@ -72,7 +85,7 @@ export function Pools(): JSX.Element {
           ["Type", ({ kind, guard, assigned }) =>
             twoLines(
               POOL_KIND_WORDS[kind],
-              guard === "host" && assigned && `Only ${cluster.hostName(assigned)}`,
+              (kind !== "lun" || guard === "host") && assigned && `Only ${cluster.hostName(assigned)}`,
             )],
           ["Space", (pool) => <PoolSpace pool={pool} />],
           ["VMs", ({ vms }) =>
@@ -106,8 +119,17 @@ export function Pools(): JSX.Element {
   );
 }
 
-export function poolOffers({ uuid, name, kind }: PoolItem): readonly Offer[] {
+export function poolOffers({ uuid, name, kind, source, hosts, assigned }: PoolItem): readonly Offer[] {
+  const isMissing = assigned !== undefined || hosts.some(({ health }) => health === "not_mounted");
   return [
+    confirmed("Mount", `${name} on all hosts`, {
+      may: kind === "nfs" && isMissing && name !== SHARED_ROOT && "admin",
+      call: call("POST /storage", { body: { path: name, source } }),
+      skipsDryRun: true,
+      words: ["storage", "add", source, ...flags({ name: name.slice(IMAGES_ROOT.length + 1) })],
+      effects: [`The hosts that lack it mount ${source}, now and at each boot.`],
+      done: `${name} is mounted.`,
+    }),
     confirmed("Check", name, {
       may: kind !== "lvm" && "admin",
       call: call("POST /storage/{uuid}/check", { uuid }),
@@ -126,28 +148,56 @@ export function poolOffers({ uuid, name, kind }: PoolItem): readonly Offer[] {
         kind === "lvm"
           ? "The empty pool becomes an ordinary LUN."
           : "The cluster stops using the pool. Its data stays.",
+        kind === "nfs" && "The hosts unmount it, and its backups are out of reach until you add it again.",
       ],
       done: `${name} was removed.`,
     }),
   ];
 }
 
-function PoolForm(): JSX.Element {
+function PoolForm({ isForBackups = false }: { readonly isForBackups?: boolean }): JSX.Element {
   const luns = useJson("GET /storage", {}).value?.luns?.filter(({ vms }) => vms.length === 0) ?? [];
   return (
     <FormDialog
-      title="Add a pool"
+      title={isForBackups ? "Add a place for backups" : "Add a pool"}
       action="Add pool"
       skipsDryRun
-      initial={{ kind: "files", path: "", lun: "", name: "", url: "", key: "", backups: false }}
-      fields={({ kind }) => [
+      initial={{
+        kind: "nfs",
+        source: "",
+        host: "",
+        path: "",
+        lun: "",
+        name: "",
+        url: "",
+        key: "",
+        backups: isForBackups,
+      }}
+      fields={({ kind, source }) => [
         {
           key: "kind",
           label: "Type",
-          options: [["files", "File system (NFS, CephFS, …)"], ["lvm", "LVM on a shared LUN"], [
-            "rbd",
-            POOL_KIND_WORDS.rbd,
-          ]],
+          options: isForBackups
+            ? FILE_KINDS
+            : [...FILE_KINDS, ["lvm", "LVM on a shared LUN"], ["rbd", POOL_KIND_WORDS.rbd]],
+        },
+        kind === "nfs" && {
+          key: "source",
+          label: "NFS address",
+          isRequired: true,
+          placeholder: NFS_EXAMPLE,
+          hint: "On the NAS, turn on NFS 4.1, and give the hosts write access without root squash.",
+        },
+        kind === "nfs" &&
+        { key: "name", label: "Name", isHalf: cluster.hosts.size > 1, placeholder: suggestedName(source) },
+        kind === "nfs" && cluster.hosts.size > 1 && {
+          key: "host",
+          label: "Hosts",
+          isHalf: true,
+          options: [
+            ["", "All"],
+            ...cluster.hostsByName.map(({ uuid }) => [uuid, `Only ${cluster.hostName(uuid)}`] as const),
+          ],
         },
         kind === "files" &&
         {
@@ -156,8 +206,8 @@ function PoolForm(): JSX.Element {
           isRequired: true,
           hint: "Such as /vms/ds/fast. Mount it on every host first.",
         },
-        kind === "files" &&
-        { key: "backups", label: "Only for backups", hint: "It takes no disks, and needs no shared locks." },
+        (kind === "nfs" || kind === "files") && !isForBackups &&
+        { key: "backups", label: "Only for backups", hint: "It takes no disks, and new backup jobs use it." },
         kind === "lvm" && {
           key: "lun",
           label: "LUN",
@@ -180,28 +230,29 @@ function PoolForm(): JSX.Element {
           hint: "From ceph auth get-key client.USER",
         },
       ]}
-      plan={({ kind, path, lun, name, url, key, backups }) => ({
-        ...kind === "rbd"
-          ? { call: call("POST /network-pools", { body: { url, key } }), words: ["storage", "add", url] }
-          : kind === "lvm"
-          ? {
-            call: call("POST /storage/{uuid}/pool", { uuid: lun, body: { name } }),
-            words: ["storage", "add", lun, ...flags({ name })],
-          }
-          : {
-            call: call("POST /storage", {
-              body: { path: mountPoint(path), backups_only: backups || undefined },
-            }),
-            words: ["storage", "add", path, ...flags({ "backups-only": backups })],
-          },
-        effects: [
-          kind === "lvm" && "The LUN becomes an LVM volume group.",
-          `The hosts check the pool. Then ${
-            kind === "files" && backups ? "backups" : "new disks"
-          } can be created in it.`,
-        ],
-        done: "The pool was added.",
-      })}
+      plan={({ kind, source, host, path, lun, name, url, key, backups }) =>
+        kind === "nfs" ? exportPlan(source, name, host, backups) : ({
+          ...kind === "rbd"
+            ? { call: call("POST /network-pools", { body: { url, key } }), words: ["storage", "add", url] }
+            : kind === "lvm"
+            ? {
+              call: call("POST /storage/{uuid}/pool", { uuid: lun, body: { name } }),
+              words: ["storage", "add", lun, ...flags({ name })],
+            }
+            : {
+              call: call("POST /storage", {
+                body: { path: mountPoint(path), backups_only: backups || undefined },
+              }),
+              words: ["storage", "add", path, ...flags({ "backups-only": backups })],
+            },
+          effects: [
+            kind === "lvm" && "The LUN becomes an LVM volume group.",
+            `The hosts check the pool. Then ${
+              kind === "files" && backups ? "backups" : "new disks"
+            } can be created in it.`,
+          ],
+          done: "The pool was added.",
+        })}
       after={({ result }) =>
         result.hosts.some(({ verdict, warnings }) => verdict !== "ok" || warnings.length > 0) &&
         showVerdicts(result)}
@@ -209,11 +260,43 @@ function PoolForm(): JSX.Element {
   );
 }
 
-/** The form has no dry run, so it says at once what to do with an NFS export. */
 function mountPoint(path: string): string {
-  const advice = exportAdvice(path);
-  if (advice !== undefined) throw invalid("path", `This ${advice}`);
+  if (looksLikeShare(path)) throw invalid("path", "For the address of a share, choose the type NAS");
   return path;
+}
+
+function suggestedName(address: string): string {
+  const share = parseNfsExport(address.trim());
+  return typeof share === "string" ? "That of the directory" : defaultPoolName(share);
+}
+
+function exportPlan(address: string, given: string, host: string, isForBackups: boolean): Plan<PoolCheck> {
+  const share = parseNfsExport(address);
+  if (typeof share === "string") throw invalid("source", `This ${share}`);
+  const name = given || defaultPoolName(share);
+  const problem = poolNameProblem(name);
+  if (problem !== undefined) throw invalid("name", `The name ${problem}`);
+  const source = nfsSource(share);
+  const path = `${IMAGES_ROOT}/${name}`;
+  const hostName = host ? cluster.hostName(host) : undefined;
+  const who = hostName ?? (cluster.hosts.size > 1 ? "Each host" : "The host");
+  return {
+    call: call("POST /storage", {
+      body: { path, source, host: host || undefined, backups_only: isForBackups || undefined },
+    }),
+    words: [
+      "storage",
+      "add",
+      source,
+      ...flags({ name: given || undefined, host: hostName, "backups-only": isForBackups }),
+    ],
+    effects: [
+      `${who} mounts ${source} at ${path}, now and at each boot, and checks it.`,
+      "If that fails, the mount is removed again.",
+      isForBackups && "It takes only backups, no disks.",
+    ],
+    done: `Pool ${path} was added.`,
+  };
 }
 
 function showVerdicts({ path, hosts }: PoolCheck): void {

@@ -84,6 +84,8 @@ async function scene(...storages: readonly string[]) {
           poolChecks: {
             probe: (step) => host(at).probe.step(step),
             failedChecks: host(at).pools.failedChecks,
+            isMountPoint: (path) => host(at).pools.isMountPoint(path),
+            assignHost: (path, only) => host(at).pools.assignHost(path, only),
             isBackupsOnly: (path) => host(at).pools.isBackupsOnly(path),
           },
         }),

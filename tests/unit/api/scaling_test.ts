@@ -104,6 +104,7 @@ const LINES = [
   "umount",
   "storage forget fast",
   `POST /cluster/pool-step {"step":"end","path":"/vms","check":"$lost"}`,
+  `POST /cluster/nfs-mount {"path":"/vms/ds/fast","check_only":true}`,
   `PUT /storage/$lost/host {"host":"$host"}`,
   "DELETE /storage/$lost/host",
   // A LUN.
@@ -203,7 +204,7 @@ const READING = Object.entries(openapi.paths)
   .map(([path]) => path);
 
 const BETWEEN_HOSTS =
-  /^\/cluster\/(migration|survey|states|logins|pool-step|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
+  /^\/cluster\/(migration|survey|states|logins|pool-step|nfs-mount|networks|(secret|tpm)-key|certificates$|authorities|ca\/key)/;
 
 Deno.test("routes do not scan the VMs of other hosts", async () => {
   await using dir = await TempDir.create();

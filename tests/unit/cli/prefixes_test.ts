@@ -168,7 +168,7 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
       `--${name}`
     );
     // Where guestfish is installed, reading the snapshot x would boot its appliance.
-    const otherWord = command === "snapshot files" ? "absent" : "x";
+    const otherWord = { "snapshot files": "absent", "storage add": "127.0.0.1:/x" }[command] ?? "x";
     const found: string[] = [];
     for (const slot of slots) {
       const needsSelector = command === "vm replicate" && slot.name === "exclude";

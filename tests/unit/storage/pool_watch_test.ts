@@ -60,6 +60,7 @@ class Host implements Disposable {
         intruderAt: () => Promise.resolve(this.intruder),
         recorded: () => Promise.resolve([]),
         isBackupsOnly: () => Promise.resolve(false),
+        assignedHost: () => Promise.resolve(undefined),
         failures: () => Promise.resolve([]),
       }),
       fault: () => this.fault,

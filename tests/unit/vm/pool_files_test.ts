@@ -4,7 +4,7 @@ import { existsSync } from "node:fs";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { ApiClient } from "../../../lib/http/client.ts";
 import type { PoolFileList } from "../../../lib/model/api.gen.ts";
-import { exportAdvice, poolId } from "../../../lib/model/storage/pool.ts";
+import { poolId } from "../../../lib/model/storage/pool.ts";
 import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { Tree } from "../../../lib/posix/tree.ts";
 import { baseRecords } from "../../../lib/registry/base_record.ts";
@@ -174,17 +174,5 @@ Deno.test("a pool's files are listed, and only orphans go to the trash", async (
       250,
     ]]);
     assert.equal(new Set(pages.flatMap(({ items }) => items.map(({ path }) => path))).size, 250);
-  });
-
-  await t.step("an NFS export is explained", async () => {
-    await assert.rejects(
-      virtx("storage add nas:/export/fast"),
-      /"nas:\/export\/fast \/vms\/ds\/fast nfs .*fstab/,
-    );
-    assert.match(exportAdvice("nfs://10.0.0.5/") ?? "", /"10.0.0.5:\/ \/vms\/ds\/nfs nfs/);
-    assert.match(exportAdvice("[fd00::1]:/a") ?? "", /"\[fd00::1\]:\/a \/vms\/ds\/a nfs/);
-    for (const other of ["fast", "/vms/ds/a:/b", "rbd://virtx@mon/vms", "iscsi://a/b/0"]) {
-      assert.equal(exportAdvice(other), undefined);
-    }
   });
 });

@@ -1,12 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isDefect } from "../../../diagnostics/defect.ts";
+import { invalidRequest } from "../../../http/body.ts";
 import { respondJson } from "../../../http/respond.ts";
-import { BACKUP_POOLS_CAPABILITY } from "../../../model/cluster/capabilities.ts";
+import { BACKUP_POOLS_CAPABILITY, NFS_MOUNTS_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { fieldIssue, VirtxError } from "../../../model/error.ts";
 import { type MessageLike, msg, safe } from "../../../model/message.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
-import { poolId } from "../../../model/storage/pool.ts";
+import { nfsSource, parseNfsExport } from "../../../model/storage/nfs_export.ts";
+import { mountPointProblem, poolId } from "../../../model/storage/pool.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import { VOLUME_POOLS } from "../../../registry/volume_pool_record.ts";
 import { listed } from "../../../std/listed.ts";
@@ -22,11 +25,12 @@ import {
   type PoolStep,
   PoolStepSchema,
 } from "../../../wire/pool_checks.ts";
-import type { PoolListJson } from "../../../wire/storage.ts";
+import type { PoolJson, PoolListJson } from "../../../wire/storage.ts";
 import * as z from "../../../wire/zod.ts";
 import { askHosts } from "../../pipeline/ask_hosts.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import type { Exchange } from "../../pipeline/exchange.ts";
+import type { NfsMounts } from "../../pipeline/feature_ports.ts";
 import { addObjectChange } from "../../pipeline/object_change.ts";
 import { networkPoolAt, networkVerdicts, type SecretRouting } from "./network_pools.ts";
 import { collect, type PoolLookup } from "./storage.ts";
@@ -37,6 +41,8 @@ import { quoteIfNeeded } from "../../../std/quote.ts";
 const STEP_MS = 30_000;
 /** More than for lists, because each host may wait for the pool. */
 const CONCURRENCY = 128;
+
+type PoolAddition = z.DataOf<typeof PoolAdditionSchema>;
 
 const ForgetQuery = z.strictObject({
   force: z.enum(["true", "false"]).optional().openapi({
@@ -51,6 +57,10 @@ export interface PoolChecking extends PoolLookup {
   readonly probe: (step: PoolStep) => Promise<PoolFindings>;
   readonly failedChecks: Pick<FailedChecks, "read" | "replace">;
   readonly isBackupsOnly: (path: string) => Promise<boolean>;
+  readonly isMountPoint: (path: string) => Promise<boolean>;
+  /** See Pools.assignHost. */
+  readonly assignHost: (path: string, host: string | undefined) => Promise<void>;
+  readonly nfsMounts?: () => Promise<NfsMounts> | undefined;
   /** @throws VirtxError conflict: a host lacks the capability */
   readonly requireEverywhere: (capability: string, what: string) => void;
 }
@@ -66,15 +76,16 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
       tag: "Storage",
       summary: "Add a file pool",
       description:
-        "Each host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails " +
-        "on a host, the pool gets its id, and no host uses another file system in its place. The request can be " +
-        "repeated.",
+        "With a source, the hosts mount that NFS export; a dry run only connects to its server. Otherwise each " +
+        "host must have mounted it at the same path. It is checked as by StorageCheck. Unless that fails on a " +
+        "host, the pool gets its id, and no host uses another file system in its place. After a failure, new " +
+        "mounts are removed. The request can be repeated.",
       body: { schema: PoolAdditionSchema, example: { path: "/vms/ds/fast" } },
       target: ({ body }) => body.path,
       answers: {
         200: { description: "It is a pool. Some hosts may not be checked", schema: PoolCheckSchema },
       },
-      failures: ["conflict", "storage"],
+      failures: ["not_found", "conflict", "storage"],
       dryRun: ({ body, exchange }) => add(o, exchange, body, { isDryRun: true }),
     },
     async ({ body, exchange }) =>
@@ -96,14 +107,14 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     failures: ["not_found"],
   }, async ({ uuid, exchange }) => {
     const list = await collect(o, exchange),
-      { pool: { path, kind, backups_only: isBackupsOnly = false } } = find(list, uuid, "check");
-    const hosts = { ...hostsOf(o), mayBeLocal: kind === "local" && path !== SHARED_ROOT };
+      { pool: { path, kind, assigned, backups_only: isBackupsOnly = false } } = find(list, uuid, "check");
+    const hosts = { ...hostsOf(o, assigned), mayBeLocal: kind === "local" && path !== SHARED_ROOT };
     return respondJson(200, {
       uuid,
       path,
       hosts: inNetworkPool(path)
         ? networkVerdicts(o, list, path)
-        : await check(o, path, isBackupsOnly, {}, hosts),
+        : await check(o, hosts, path, isBackupsOnly),
     });
   });
 
@@ -115,8 +126,8 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
     tag: "Storage",
     summary: "Forget a pool",
     description:
-      "No VM may have a disk in it, and no host may have it mounted. Its mount point is an ordinary " +
-      "directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
+      "No VM may have a disk in it. What StorageAdd has mounted is unmounted, and no host may have another " +
+      "mount there. Its mount point is an ordinary directory from then on. No file of the pool is touched. An LVM pool must be empty, and becomes an " +
       "ordinary LUN. Only LVM pools have an ETag.",
     query: ForgetQuery,
     at: ({ uuid }) => networkPoolAt(o, uuid) && o.signer(),
@@ -140,10 +151,10 @@ export function addPoolCheckOperations(endpoints: Endpoints, o: PoolChecking & S
 
 async function check(
   o: PoolChecking,
+  hosts: CheckedHosts,
   path: string,
   isBackupsOnly: boolean,
   { isDryRun }: Mode = {},
-  hosts: CheckedHosts = hostsOf(o),
 ): Promise<readonly HostVerdict[]> {
   if (isDryRun) {
     const { checkPool } = await import("../../../storage/pool_check.ts");
@@ -156,11 +167,12 @@ async function check(
 /** Checks a pool that is to be added. @throws VirtxError conflict: that has failed on a host */
 async function requireSound(
   o: PoolChecking,
+  hosts: CheckedHosts,
   path: string,
   isBackupsOnly: boolean,
   mode: Mode,
 ): Promise<readonly HostVerdict[]> {
-  const verdicts = await check(o, path, isBackupsOnly, mode);
+  const verdicts = await check(o, hosts, path, isBackupsOnly, mode);
   const failed = verdicts.filter(({ verdict }) => verdict === "failed");
   if (failed.length === 0) return verdicts;
   const issues = failed.flatMap(({ name, problems }) =>
@@ -175,23 +187,104 @@ async function requireSound(
 async function add(
   o: PoolChecking,
   exchange: Exchange,
-  { path, backups_only: wanted }: z.DataOf<typeof PoolAdditionSchema>,
+  addition: PoolAddition,
   mode: Mode = {},
 ): Promise<readonly HostVerdict[]> {
-  const wasBackupsOnly = await onStorage(msg`Cannot add pool ${path}`, () => o.isBackupsOnly(path));
+  const { path, source, host } = addition;
+  if (source === undefined && host !== undefined) {
+    throw invalidRequest([{ field: "host", message: "is only for a pool with a source" }]);
+  }
+  const known = await listedPool(o, exchange, path);
+  if (source === undefined) return await record(o, exchange, addition, known?.assigned, mode);
+
+  const mounts = await requireMountable(o, addition, known);
+  await using undo = new AsyncDisposableStack();
+  const isNew = !known && !await o.isMountPoint(path); // its only host may be down
+  if (isNew && !mode.isDryRun) undo.defer(() => dropFailedPool(o, exchange, mounts, path));
+  const parsed = parseNfsExport(source);
+  const hosts = [...hostsOf(o, host).names.keys()];
+  await mounts.mount(path, typeof parsed === "string" ? source : nfsSource(parsed), hosts, undo, mode);
+  if (mode.isDryRun) return [];
+  const verdicts = await record(o, exchange, addition, host, mode);
+  undo.move();
+  return verdicts;
+}
+
+async function listedPool(
+  o: PoolChecking,
+  { principal }: Exchange,
+  path: string,
+): Promise<PoolJson | undefined> {
+  return (await collect(o, { principal })).items.find((pool) => pool.path === path);
+}
+
+/** The checks of a pool with a source that need no host. */
+async function requireMountable(
+  o: PoolChecking,
+  { path, host }: PoolAddition,
+  known: PoolJson | undefined,
+): Promise<NfsMounts> {
+  const problem = mountPointProblem(path);
+  if (problem !== undefined) throw invalidRequest([{ field: "path", message: problem }]);
+  o.requireEverywhere(NFS_MOUNTS_CAPABILITY, "add a pool by its NFS address");
+  if (host !== undefined && hostsOf(o, host).names.size === 0) {
+    throw new VirtxError("not_found", msg`Cannot add pool ${path}: there is no host ${host}`);
+  }
+  if (host !== undefined && known?.hosts.some((one) => one.host !== host)) {
+    throw new VirtxError(
+      "conflict",
+      msg`Cannot add pool ${path} for a single host: it is a pool of other hosts; add it for all, or choose another name`,
+    );
+  }
+  const mounts = await o.nfsMounts?.();
+  if (mounts) return mounts;
+  throw new VirtxError("conflict", msg`Cannot add pool ${path}: this host cannot mount NFS exports`);
+}
+
+/** Removes what is left of a new pool whose mount or check has failed. */
+async function dropFailedPool(
+  o: PoolChecking,
+  exchange: Exchange,
+  mounts: NfsMounts,
+  path: string,
+): Promise<void> {
+  try {
+    // Another request may have added it meanwhile.
+    const pool = await listedPool(o, exchange, path);
+    if (pool?.hosts.some(({ health }) => health !== "not_mounted")) return;
+    await dropRecords(o, path);
+    await mounts.removeMountPoint(path);
+  } catch (error) {
+    if (isDefect(error)) throw error; // otherwise the first failure says more, and the pool can be forgotten
+  }
+}
+
+/** Checks a mounted file system, and makes it a pool. @param only the host that it is assigned to */
+async function record(
+  o: PoolChecking,
+  exchange: Exchange,
+  { path, source, backups_only: wanted }: PoolAddition,
+  only: string | undefined,
+  mode: Mode,
+): Promise<readonly HostVerdict[]> {
+  const cannot = msg`Cannot add pool ${path}`;
+  const hosts = hostsOf(o, only);
+  const wasBackupsOnly = await onStorage(cannot, () => o.isBackupsOnly(path));
   const isBackupsOnly = wanted ?? wasBackupsOnly;
-  const isChanged = isBackupsOnly !== wasBackupsOnly;
-  if (isChanged && isBackupsOnly) await requireNoDisks(o, exchange, path);
-  // What is remembered must be about the pool as it is: missed locks go only once it refuses disks anyway.
-  const verdicts = await requireSound(o, path, isBackupsOnly, isChanged ? { isDryRun: true } : mode);
+  if (isBackupsOnly && !wasBackupsOnly) await requireNoDisks(o, exchange, path);
+  // What is remembered must be about the pool as it is: missed locks go only once it refuses disks anyway,
+  // and mounts that fail the check are removed again.
+  const isChanged = isBackupsOnly !== wasBackupsOnly || source !== undefined;
+  const verdicts = await requireSound(o, hosts, path, isBackupsOnly, isChanged ? { isDryRun: true } : mode);
   if (mode.isDryRun) return verdicts;
   // The check has shown that all hosts have the same storage, so one can record it for all.
   const step = { step: "add", path, check: crypto.randomUUID(), backups_only: wanted } as const;
-  const [problem] = (await o.probe(step)).problems;
-  if (problem !== undefined) throw new VirtxError("storage", msg`Cannot add pool ${path}: ${problem}`);
+  const [answer] = (await hosts.ask([only ?? o.hostUuid], step)).values();
+  const problem = typeof answer === "string" ? answer : answer?.problems[0];
+  if (problem !== undefined) throw new VirtxError("storage", msg`${cannot}: ${problem}`);
+  if (source !== undefined) await onStorage(cannot, () => o.assignHost(path, only));
   if (!isChanged) return verdicts;
-  await check(o, path, isBackupsOnly);
-  const hosts = hostsOf(o);
+  await check(o, hosts, path, isBackupsOnly);
   await hosts.ask([...hosts.names.keys()], { ...step, step: "reload" });
   return verdicts;
 }
@@ -227,7 +320,9 @@ async function forget(
     );
   }
   const all = hostsOf(o);
-  const mounted = hosts.filter(({ health }) => health !== "not_mounted");
+  const mounts = mountPointProblem(path) === undefined ? await o.nfsMounts?.() : undefined;
+  const owners = await mounts?.ownersOf(path, hosts.map(({ host }) => host)) ?? [];
+  const mounted = hosts.filter(({ host, health }) => health !== "not_mounted" && !owners.includes(host));
   if (mounted.length > 0 && !inNetworkPool(path)) {
     const names = listed(mounted.map(({ host }) => all.names.get(host) ?? host).sort());
     throw refuse(msg`it is mounted on ${names}; unmount it there, and remove it from /etc/fstab`);
@@ -238,6 +333,14 @@ async function forget(
   }
   if (inNetworkPool(path)) return await o.networkPools?.forget(path, force, mode);
   if (mode.isDryRun) return;
+  await mounts?.unmount(path, owners);
+  await dropRecords(o, path);
+  if (owners.length > 0 && missing.length === 0) await mounts?.removeMountPoint(path);
+}
+
+/** For a pool that no host has mounted. */
+async function dropRecords(o: PoolChecking, path: string): Promise<void> {
+  const all = hostsOf(o);
   const step = { step: "forget", path, check: crypto.randomUUID() } as const;
   const [problem] = (await o.probe(step)).problems;
   if (problem !== undefined) throw new VirtxError("storage", msg`Cannot forget pool ${path}: ${problem}`);
@@ -252,9 +355,11 @@ function find({ items, network, missing }: PoolListJson, uuid: string, verb: str
   throw new VirtxError("no_such_pool", msg`Cannot ${safe(verb)} pool ${uuid}: no host has such a file pool`);
 }
 
-function hostsOf({ inventory, hostUuid, forwarder, probe }: PoolChecking): CheckedHosts {
-  const names = new Map([[hostUuid, hostUuid]]);
-  for (const { uuid, def } of inventory.hosts()) names.set(uuid, def.name);
+/** @param only the host that the pool is assigned to */
+function hostsOf({ inventory, hostUuid, forwarder, probe }: PoolChecking, only?: string): CheckedHosts {
+  const everyone = new Map([[hostUuid, hostUuid]]);
+  for (const { uuid, def } of inventory.hosts()) everyone.set(uuid, def.name);
+  const names = new Map([...everyone].filter(([host]) => host === (only ?? host)));
   const known = [...inventory.hosts()];
   const ask = async (hosts: readonly string[], step: PoolStep): Promise<StepAnswers> => {
     const answers = new Map<string, PoolFindings | string>();

@@ -166,6 +166,7 @@ function toJson(
     ...(lease !== undefined && { lease }),
     ...(pool.failures && { failed_check: failedCheckJson(pool.failures) }),
     ...(pool.isBackupsOnly && { backups_only: true }),
+    ...(pool.assignedHost && { assigned: pool.assignedHost }),
     ...(pool.encryption && { encryption: pool.encryption }),
     hosts: [{
       host,
@@ -292,7 +293,8 @@ export async function collect(
 }
 
 /**
- * The pools of several hosts, by path. A host that lacks a pool has nothing mounted there.
+ * The pools of several hosts, by path. A host that lacks a pool has nothing mounted there, unless the
+ * pool is assigned to another.
  * @param lists what each host says of itself alone, by its UUID
  */
 function mergePools(
@@ -308,7 +310,8 @@ function mergePools(
     const seen = found.flatMap(({ pool }) => pool ?? []);
     const [best] = seen.toSorted((a, b) => rank(a.health) - rank(b.health) || b.ts - a.ts);
     if (best === undefined) return [];
-    const hosts = found.map(({ host, pool }) => ({ ...pool?.hosts[0] ?? lacking(path), host }));
+    const hosts = found.map(({ host, pool }) => ({ ...pool?.hosts[0] ?? lacking(path), host }))
+      .filter(({ host, health }) => health !== "not_mounted" || host === (best.assigned ?? host));
     const [worst = best.health] = hosts.map(({ health }) => health).sort((a, b) => rank(b) - rank(a));
     const vms = [...new Set(seen.flatMap((pool) => pool.vms))].sort();
     // The best host may be of an earlier version, which knows of no checks.

@@ -6,6 +6,9 @@ import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 
+/** The hosts may wait for an NFS server. */
+const UNMOUNT_MS = 240_000;
+
 /** `storage forget`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
@@ -22,11 +25,17 @@ export async function forgetPool(
   { uuid, name, kind }: PoolItem,
   force: boolean,
 ): Promise<ExitCode> {
-  await (await context.cluster()).call("DELETE /storage/{uuid}", { uuid, query: { force } });
+  await (await context.cluster()).call("DELETE /storage/{uuid}", {
+    uuid,
+    query: { force },
+    timeoutMs: UNMOUNT_MS,
+  });
   context.printer.done(
     { name, uuid },
     inNetworkPool(name)
       ? `${name}: forgotten; its volumes are untouched`
+      : kind === "nfs"
+      ? `${name}: forgotten; its files stay on the server`
       : `${name}: forgotten; it is an ordinary ${kind === "lvm" ? "LUN" : "directory"} now`,
   );
   return ExitCode.ok;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { IMAGES_ROOT, isBelow, SEEDS_ROOT, VARIABLES_ROOT } from "../../../model/paths.ts";
+import { isBelow } from "../../../model/paths.ts";
 import { pathProblem } from "../../../model/rules.ts";
 
 export const LIBVIRT_IMAGES = "/var/lib/libvirt/images";
@@ -19,13 +19,6 @@ export function directoryProblem(directory: string): string | undefined {
   return /[%\\"']|\s$/.test(directory)
     ? "must not have quotes, % or \\, or end in a space"
     : pathProblem(directory);
-}
-
-export function poolNameProblem(name: string): string | undefined {
-  if (!/^[A-Za-z0-9][\w.-]{0,39}$/.test(name)) {
-    return "must be at most 40 of A-Z a-z 0-9 _ . -, and begin with a letter or digit";
-  }
-  return [SEEDS_ROOT, VARIABLES_ROOT].includes(`${IMAGES_ROOT}/${name}`) ? "is reserved" : undefined;
 }
 
 /** The path of a file below `to`. Undefined if it is not below `from`. */

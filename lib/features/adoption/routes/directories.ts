@@ -5,10 +5,11 @@ import { addWarning } from "../../../http/warning.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
 import { HostState } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
+import { poolNameProblem } from "../../../model/storage/pool.ts";
 import { listed } from "../../../std/listed.ts";
 import { text, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
-import { directoryProblem, LIBVIRT_IMAGES, poolNameProblem } from "../model/directory.ts";
+import { directoryProblem, LIBVIRT_IMAGES } from "../model/directory.ts";
 import { allWarnings } from "../../../model/message.ts";
 import type { Directories, DirectoryChange } from "../server/directories.ts";
 

@@ -10,20 +10,17 @@ import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { IMAGES_ROOT, isBelow, OWN_DIRECTORY, SHARED_ROOT } from "../../../model/paths.ts";
 import { isWritten } from "../../../model/vm.ts";
+import { poolNameProblem } from "../../../model/storage/pool.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
+import { removePoolUnit } from "../../../setup/mount_unit.ts";
 import { Systemd } from "../../../setup/systemd.ts";
 import type { FaultHook } from "../../../std/fault.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
 import { IMAGE_DIRECTORY_MODE } from "../../../storage/image_files.ts";
-import {
-  type AdoptedDirectory,
-  directoryProblem,
-  LIBVIRT_IMAGES,
-  poolNameProblem,
-} from "../model/directory.ts";
+import { type AdoptedDirectory, directoryProblem, LIBVIRT_IMAGES } from "../model/directory.ts";
 import { type MessageLike, msg } from "../../../model/message.ts";
 import type { AdoptedDisks } from "./disks.ts";
-import { adoptedDirectories, hasUnit, mount, removeUnit, unmount, writeUnit } from "./mount_units.ts";
+import { adoptedDirectories, hasUnit, mount, unmount, writeUnit } from "./mount_units.ts";
 import { hostDisks, isSameFile } from "./plan.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 
@@ -130,7 +127,7 @@ export class Directories {
         poolWatch.forget(pool);
         await files.rmdirIfEmpty(pool);
       }
-      removeUnit(pool);
+      removePoolUnit(pool);
       return { ...adopted, vms, warnings };
     });
   }

@@ -5,13 +5,10 @@
  */
 import { VirtxError } from "../../../model/error.ts";
 import { runInForeground } from "../../../posix/foreground.ts";
-import { readIfAny } from "../../../posix/read_if_any.ts";
-import { unlessMissing } from "../../../posix/unless_missing.ts";
-import { UserFiles } from "../../../posix/user_files.ts";
+import { readPoolUnit, readPoolUnits, unitName, writePoolUnit } from "../../../setup/mount_unit.ts";
 import { Systemd } from "../../../setup/systemd.ts";
 import type { AdoptedDirectory } from "../model/directory.ts";
 
-const UNITS = "/etc/systemd/system";
 const MARK = "# Written by virtx storage adopt, whose --undo removes it.";
 
 /** The default dependencies would order it before local-fs.target, although /vms may need the network. */
@@ -44,20 +41,15 @@ export function parseMountUnit(text: string): AdoptedDirectory | undefined {
 }
 
 export async function adoptedDirectories(): Promise<readonly AdoptedDirectory[]> {
-  const entries = await unlessMissing(Array.fromAsync(Deno.readDir(UNITS))) ?? [];
-  const units = entries.filter(({ name }) => /^vms-ds-.*\.mount$/.test(name));
-  const texts = await Promise.all(units.map(({ name }) => readIfAny(`${UNITS}/${name}`)));
-  return texts.flatMap((text) => parseMountUnit(text ?? "") ?? []);
+  return (await readPoolUnits()).flatMap((text) => parseMountUnit(text) ?? []);
 }
 
 export async function hasUnit(pool: string): Promise<boolean> {
-  return await readIfAny(`${UNITS}/${unitName(pool)}`) !== undefined;
+  return await readPoolUnit(pool) !== undefined;
 }
 
 export function writeUnit(adopted: AdoptedDirectory): void {
-  using files = UserFiles.open();
-  files.makeDirectory(UNITS, 0o755);
-  files.replace(`${UNITS}/${unitName(adopted.pool)}`, mountUnit(adopted), { mode: 0o644, owner: 0 });
+  writePoolUnit(adopted.pool, mountUnit(adopted));
 }
 
 export async function mount({ directory, pool }: AdoptedDirectory, isMounted: boolean): Promise<void> {
@@ -73,16 +65,6 @@ export async function unmount(pool: string, isMounted: boolean): Promise<void> {
     await run("systemctl", "stop", unitName(pool));
     await run("systemctl", "disable", "--quiet", unitName(pool));
   } else if (isMounted) await run("umount", pool);
-}
-
-export function removeUnit(pool: string): void {
-  using files = UserFiles.open();
-  files.remove(`${UNITS}/${unitName(pool)}`);
-}
-
-/** systemd-escape(1), for the characters that a pool's name can have. */
-export function unitName(pool: string): string {
-  return `${pool.slice(1).replaceAll("-", "\\x2d").replaceAll("/", "-")}.mount`;
 }
 
 async function run(...argv: readonly string[]): Promise<void> {

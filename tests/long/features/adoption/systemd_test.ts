@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { mountUnit, unitName } from "../../../../lib/features/adoption/server/mount_units.ts";
+import { mountUnit } from "../../../../lib/features/adoption/server/mount_units.ts";
+import { unitName } from "../../../../lib/setup/mount_unit.ts";
 import { serviceUnit } from "../../../../lib/setup/service_unit.ts";
 import { KernelGuest } from "../../../../scripts/kernel_guest/guest.ts";
 import { until } from "../../../../scripts/lab/until.ts";

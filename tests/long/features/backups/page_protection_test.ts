@@ -67,7 +67,11 @@ Deno.test("the web UI sets a target's lock, a remote's trash and a pool for back
 
   await ui.job("a pool for backups", "/ui/storage", async () => {
     await desk.must("mkdir /vms/ds/safe && mount -t tmpfs safe /vms/ds/safe");
-    await ui.does("Add pool", { "Mount point": "/vms/ds/safe", "Only for backups": true }, "pool-backups");
+    await ui.does(
+      "Add pool",
+      { "Type": "files", "Mount point": "/vms/ds/safe", "Only for backups": true },
+      "pool-backups",
+    );
     assert.equal(await field("storage get safe", "backups_only"), "true");
   });
 });
