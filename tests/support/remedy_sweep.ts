@@ -41,7 +41,7 @@ export function shellAdviceIn({ path, text }: SourceText): readonly string[] {
   const pieces: string[] = [];
   let end = 0;
   // A page has buttons for its own advice. The checklist's texts are drawn like messages.
-  const isMessage = !WEB.test(path) || path.endsWith("/checklist.tsx");
+  const isMessage = !WEB.test(path) || path.endsWith("/checklist_steps.tsx");
   for (const { index, text: command } of isMessage ? suggestionsIn(withProseCommands(text)) : []) {
     pieces.push(text.slice(end, index));
     end = index + command.length;

@@ -79,3 +79,11 @@ export function uuidOf(ref: string, kind: "host" | "VM"): string {
   if (other) throw new Error(`Several ${kind}s are called "${ref}"; use a UUID`);
   return one.uuid;
 }
+
+/** A name for a form that asks for none: `wanted`, or that with the first free number. */
+export function freeName(wanted: string, existing: readonly { readonly name: string }[]): string {
+  const taken = new Set(existing.map(({ name }) => name));
+  let name = wanted;
+  for (let number = 2; taken.has(name); number++) name = `${wanted}${number}`;
+  return name;
+}

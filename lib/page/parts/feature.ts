@@ -16,8 +16,6 @@ export interface WebFeature {
   readonly newVmOffers?: readonly Offer[];
   /** A figure on the cluster's home page. */
   readonly HomeTile?: FunctionComponent<HomeTileProps>;
-  /** Its part of a new cluster's checklist. */
-  readonly firstSteps?: readonly FirstStep[];
   /** Another way to sign in. */
   readonly signIn?: () => Promise<SignInMethod>;
   /** Whether a URL's fragment is for that way, which then also shows in a browser that is signed in. */
@@ -36,15 +34,38 @@ export interface HomeTileProps {
   readonly problems: readonly ClusterProblem[];
 }
 
+/** The order of the steps of "Get started". */
+export const FIRST_STEPS = [
+  "account",
+  "network",
+  "vm",
+  "backup pool",
+  "backup job",
+  "alerts",
+  "second copy",
+  "keys",
+] as const;
+
 /** Something that the administrator of a new cluster should set up. */
 export interface FirstStep {
+  readonly id: (typeof FIRST_STEPS)[number];
   readonly title: string;
+  /** Undefined if this cluster has no use for the step. */
+  readonly check: (signal: AbortSignal) => Promise<StepState | undefined>;
+}
+
+export interface StepState {
+  readonly isDone: boolean;
+  /** What is in place, or why it should be. */
   readonly text: string;
-  readonly link: readonly [label: string, path: string];
-  readonly isDone: (signal: AbortSignal) => Promise<boolean>;
+  /** These load their forms on demand. */
+  readonly offers?: readonly Offer[];
+  readonly link?: readonly [label: string, path: string];
 }
 
 export interface FeatureTabs {
+  /** Its part of a new cluster's checklist. */
+  readonly firstSteps?: readonly FirstStep[];
   /** Tabs in its own sections or in the core's. */
   readonly tabs?: readonly Positioned<Tab>[];
   /** They precede a VM's activity. */

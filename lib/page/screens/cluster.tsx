@@ -43,7 +43,7 @@ export function ClusterScreen({ features }: WithFeatures): JSX.Element {
   const { counts } = statuses;
   const settings = useListed("GET /placement/hosts", {}).value?.items ?? [];
   const offers = features.flatMap(({ newVmOffers = [] }) => newVmOffers);
-  const checklist = useFirstSteps(features.flatMap(({ firstSteps = [] }) => firstSteps), offers);
+  const checklist = useFirstSteps(features);
   const hasChecklist = !!checklist?.steps.length;
   const hosts = cluster.hostsByName;
   const active = hosts.filter(({ uuid }) =>
@@ -87,9 +87,9 @@ export function ClusterScreen({ features }: WithFeatures): JSX.Element {
         <StorageTile />
         {features.map(({ HomeTile }, at) => HomeTile && <HomeTile key={at} problems={problems} />)}
       </div>
-      {!cluster.link.user?.scope && <ClusterLoad />}
       {checklist &&
         (hasChecklist ? <Checklist {...checklist} /> : cluster.vms.size === 0 && <FirstVm offers={offers} />)}
+      {!cluster.link.user?.scope && <ClusterLoad />}
       <Card title="Hosts" more={hosts.length > HOSTS_MAX && <a href="/ui/hosts">All {hosts.length} hosts</a>}>
         <HostTable hosts={shown} loadOf={loadOf} statuses={statuses} />
       </Card>

@@ -3,3 +3,4 @@
 export { OperationSummary } from "../parts/operation_objects.tsx";
 export { ClusterLoad } from "./cluster_load.tsx";
 export { ProblemList } from "./problem_list.tsx";
+export { Checklist, checkSteps } from "./checklist_steps.tsx";

@@ -9,6 +9,7 @@ import { isOffered, type Offer, Offers } from "../parts/offers.tsx";
 import { OperationState } from "../parts/states.tsx";
 import { lazy } from "../parts/lazy.tsx";
 import { UserName } from "../parts/user_name.tsx";
+import { FIRST_VM } from "./first_vm.ts";
 
 const LINES_MAX = 6;
 
@@ -24,11 +25,6 @@ export function CreateButton() {
     )
     : null;
 }
-
-export const FIRST_VM = {
-  title: "Launch your first VM",
-  text: "Pick a Linux distribution, and get a running VM that you can log in to.",
-} as const;
 
 /** For users who have no VM yet. */
 export function FirstVm({ offers }: { readonly offers: readonly Offer[] }): JSX.Element | null {

@@ -3,8 +3,10 @@ import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { rowButton } from "../../../page/remedies/kinds.ts";
 import { OwnAccount } from "./own_account.tsx";
 import { INVITE_USER, Users } from "./users.tsx";
+import { STEPS } from "./first_steps.ts";
 
 export const TABS: FeatureTabs = {
+  firstSteps: STEPS,
   remedies: { "user reset": rowButton("Reset user", "access/users", "Reset") },
   tabs: [{
     path: "access/users",

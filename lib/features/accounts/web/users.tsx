@@ -62,6 +62,33 @@ export const INVITE_USER: Offer = {
     }),
 };
 
+/** Invites an administrator, and opens the invitation in this browser. */
+export function createOwnAccount(existing: readonly UserAccount[]): void {
+  const unfinished = existing.filter(({ role, state }) =>
+    role === "admin" && ["invited", "expired"].includes(state)
+  );
+  showForm({
+    title: "Create your account",
+    action: "Continue",
+    initial: { name: "" },
+    fields: () => [{ ...NAME, label: "User name", isHalf: false }],
+    plan: ({ name }) => ({
+      // Whoever has left the setup half-way needs a new invitation.
+      ...unfinished.some((user) => user.name === name)
+        ? { call: call("POST /users/{name}/reset", { name }), words: ["user", "reset", name] }
+        : {
+          call: call("POST /users", { body: { name, role: "admin" } }),
+          words: ["user", "invite", name, "--role", "admin"],
+        },
+      effects: [
+        `${name} becomes an administrator. Next, you choose a password and pair an authenticator app.`,
+      ],
+      done: "",
+    }),
+    after: ({ result }) => go(linkOf(result)),
+  });
+}
+
 export function Users(): JSX.Element {
   const { value, error } = useListed("GET /users", {});
   const { value: policy } = useListed("GET /login/policy", {});

@@ -3,6 +3,8 @@ import type { JSX } from "preact";
 import { counted, span } from "../../../cli/output/human.ts";
 import { useAnswer } from "../../../page/live/answers.ts";
 import { ask } from "../../../page/live/api.ts";
+import { changesMade } from "../../../page/live/listed.ts";
+import { useObserved } from "../../../page/live/observable.ts";
 import { cluster } from "../../../page/live/store.ts";
 import type { HomeTileProps } from "../../../page/parts/feature.ts";
 import { maySee } from "../../../page/parts/sections.ts";
@@ -16,10 +18,11 @@ const PAUSE_MS = 300;
 /** How many VMs have scheduled backups, and whether those work. */
 export function BackupTile({ problems }: HomeTileProps): JSX.Element | null {
   const isShown = maySee({ needs: "all VMs" });
+  const changes = useObserved(changesMade);
   const total = cluster.vms.size;
   // A VM that is newer than the answer must not count as covered.
   const { value, error } = useAnswer(
-    isShown ? total : undefined,
+    isShown ? [total, changes] : undefined,
     async (signal) => ({ ...await ask("GET /backup-jobs", { signal }), total }),
     { everyMs: REFRESH_MS, afterMs: PAUSE_MS },
   );

@@ -6,12 +6,14 @@ import { ADD_TARGET, BackupTargets } from "./backup_targets.tsx";
 import { REMEDIES } from "./remedies.ts";
 import { useBackupPoints, useOffsitePoints, useVaultPoints } from "./restore_points.tsx";
 import { ADD_SOURCE, INVITE_VAULT } from "./vault_forms.ts";
+import { STEPS } from "./first_steps.ts";
 
 const Backups = lazy(async () => (await import("./backups.tsx")).Backups);
 const VmBackups = lazy(async () => (await import("./backups.tsx")).VmBackups);
 const LastBackupTile = lazy(async () => (await import("./backups.tsx")).LastBackupTile);
 
 export const TABS: FeatureTabs = {
+  firstSteps: STEPS,
   remedies: REMEDIES,
   tabs: [
     {

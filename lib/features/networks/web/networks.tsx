@@ -124,6 +124,41 @@ function DeviceField({ isBridge, ...props }: FieldProps & { readonly isBridge: b
   return <Field {...props} suggestions={[...isBridge ? [] : uplinks, ...bridges.map(({ name }) => name)]} />;
 }
 
+const FIRST_DRIVERS = {
+  overlay: "Private, with internet access",
+  bridge: "Your LAN, by a bridge of the hosts",
+};
+
+/** The short form of a network. */
+export function addFirstNetwork(): void {
+  showForm({
+    title: "Add a network",
+    action: "Add network",
+    initial: { name: "lan", driver: "overlay", uplink: "" },
+    fields: ({ driver }) => [
+      { ...NAME, isHalf: false },
+      { key: "driver", label: "Type", options: Object.entries(FIRST_DRIVERS) },
+      driver === "bridge" && {
+        key: "uplink",
+        label: "Bridge",
+        isRequired: true,
+        hint: "The device's name on the hosts",
+        widget: (props) => <DeviceField {...props} isBridge />,
+      },
+    ],
+    plan: ({ name, uplink }) => ({
+      call: call("POST /networks/{name}", { name, body: uplink ? { driver: "bridge", uplink } : {} }),
+      words: ["network", "create", name, ...flags({ bridge: uplink })],
+      effects: [
+        uplink
+          ? `VMs on ${name} are in the network of ${uplink}, and get their addresses from its DHCP server.`
+          : `VMs on ${name} get addresses by themselves, and reach each other and the internet. Port forwards let others reach them.`,
+      ],
+      done: `Network ${name} was added.`,
+    }),
+  });
+}
+
 async function edit(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /networks/{name}", { name: old }) : undefined, now = read?.value;
   const groups = (await ask("GET /firewalls")).items.map(({ name }) => name);

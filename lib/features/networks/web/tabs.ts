@@ -7,8 +7,10 @@ import { EXPLAIN } from "./explain.tsx";
 import { ADD_FORWARD, Forwards } from "./forwards.tsx";
 import { FirewallTile, VmFirewall } from "./in_force.tsx";
 import { REMEDIES } from "./remedies.ts";
+import { STEPS } from "./first_steps.ts";
 
 export const TABS: FeatureTabs = {
+  firstSteps: STEPS,
   remedies: REMEDIES,
   tabs: [
     {
