@@ -4,7 +4,7 @@ import { git } from "../git.ts";
 import { ROOT } from "../paths.ts";
 import { STACKS } from "../stack/stacks.ts";
 import { isBeyondCi, type LastPass, PASS_TABLE, readPassTable } from "../test/pass_table.ts";
-import { STACK_TESTS } from "../test/stack_tests.ts";
+import { needsModularStack, STACK_TESTS } from "../test/stack_tests.ts";
 
 /** A file as it has to pass before a release. */
 export type DueRun = Pick<LastPass, "file" | "run">;
@@ -15,7 +15,7 @@ export async function reportOutdatedTests(
 ): Promise<string> {
   const files = (await git(["ls-files", "tests/*_test.ts"])).filter(isBeyondCi);
   const due: readonly DueRun[] = [
-    ...files.map((file) => ({ file, run: "whole" })),
+    ...files.map((file) => ({ file, run: needsModularStack(file) ? "modular" : "whole" })),
     ...STACKS.flatMap(({ name }) => STACK_TESTS.map((file) => ({ file, run: name }))),
   ];
   const recent = await commitsSince(previous.commit).catch(() => undefined);

@@ -46,8 +46,12 @@ export const STACK_TESTS: readonly string[] = [
 /** The tests that only the modular stack can run. */
 export const MODULAR_TESTS = "tests/modular";
 
+export function needsModularStack(file: string): boolean {
+  return file.startsWith(`${MODULAR_TESTS}/`);
+}
+
 export function runsOn(file: string, stack: Stack): boolean {
-  return stack.isModular === true || !file.startsWith(`${MODULAR_TESTS}/`);
+  return stack.isModular === true || !needsModularStack(file);
 }
 
 /** The step that builds a stack's root if it has to, and reports on its QEMU and libvirt. */
