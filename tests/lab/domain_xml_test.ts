@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
+import { DiskBus, DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { allDisks, type Disk, type Vm, type Vmdef } from "../../lib/model/vm.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
+import { IS_MODULAR } from "../../scripts/lab/packaging.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { ENUM_VMDEFS } from "../support/vmdef_examples.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
@@ -56,7 +57,11 @@ Deno.test("every enum value goes through the real libvirt and comes back the sam
     await t.step(what, async () => {
       const vmdef = asRequest(def, device.path);
       await makeExisting(host, allDisks(vmdef));
-      const uuid = await daemon.json<string>("POST", "/vms", { vmdef, host: "" });
+      const creation = daemon.json<string>("POST", "/vms", { vmdef, host: "" });
+      if (IS_MODULAR && allDisks(vmdef).some(({ bus }) => bus === DiskBus.scsi)) {
+        return await assert.rejects(creation, /does not have the SCSI controller lsilogic/);
+      }
+      const uuid = await creation;
       const vm = await daemon.json<Vm>("GET", `/vms/${uuid}`);
       assert.deepEqual(withoutIds(vm.def), asRead(vmdef));
       await daemon.json("PUT", `/vms/${uuid}`, { vmdef: vm.def, deletestorage: false });

@@ -74,7 +74,8 @@ Deno.test("copies of a VM get the nearest hardware that their host has", async (
 
   await t.step("a restore's flags replace the firmware, TPM, machine type and CPU model", async () => {
     const restore = "virtx backup restore safe --name plain";
-    await sites.refuses(1, `${restore} --dry-run`, /not have UEFI firmware.*--firmware bios/s);
+    await sites.refuses(1, `${restore} --dry-run`, /not have UEFI firmware/);
+    await sites.refuses(1, restore, /--firmware bios/);
     const said = await output(`${restore} --firmware bios --no-tpm --machine pc --cpu-model qemu64 --start`);
     assert.match(said, /TPM's state stays in the backup/);
     assert.match(said, /UEFI variables stay in the backup/);

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { must } from "../../../scripts/command.ts";
+import { IS_MODULAR } from "../../../scripts/lab/packaging.ts";
 import type { CliHost } from "./cli_host.ts";
 import { NumberingGuest } from "./numbering_guest.ts";
 
@@ -22,7 +23,9 @@ const BOOT_CODE = "31c08ed88ec08ed0bc007c" + // xor ax, ax; mov ds, es and ss, a
   "6668000600006a0f89e60f0114" + // lgdt
   "66b8110000800f22c066ea"; // cr0 = PG | PE; jmp far
 
-export const BUSES = ["virtio-blk", "virtio-scsi", "scsi", "sata", "ide"] as const;
+/** The modular stack has no LSI controller, so another SCSI disk takes its place there. */
+export const LSI = IS_MODULAR ? "virtio-scsi" : "scsi";
+export const BUSES = ["virtio-blk", "virtio-scsi", LSI, "sata", "ide"] as const;
 export type Bus = typeof BUSES[number];
 
 /** The first 64 KiB of its boot disk. */

@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { dependentSteps } from "../../support/dependent_steps.ts";
 import type { CliHost } from "./cli_host.ts";
 import type { NumberingGuest } from "./numbering_guest.ts";
-import { BUSES, createTrimmingGuest, trimmedDisks } from "./trimming_guest.ts";
+import { BUSES, createTrimmingGuest, LSI, trimmedDisks } from "./trimming_guest.ts";
 import { LOCAL_POOL, writingLab } from "./writing_lab.ts";
 
 /** It is another program than virtxd. `read` is a sleep that starts no process. */
@@ -48,7 +48,7 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
 
   await t.step("live restores end while the statistics are read", async () => {
     // Each disk has a job of its own, whose end is a chance to crash.
-    const buses = ["virtio-blk", "virtio-blk", "virtio-blk", "virtio-scsi", "virtio-scsi", "scsi"] as const;
+    const buses = ["virtio-blk", "virtio-blk", "virtio-blk", "virtio-scsi", "virtio-scsi", LSI] as const;
     const source = await createTrimmingGuest(one, "source", [...buses, "virtio-blk", "virtio-blk"]);
     await source.start();
     await one.must("virtx vm kill source --yes && virtx vm backup source");
