@@ -9,6 +9,7 @@
  */
 import { DaemonProcess, daemonStorage } from "../tests/support/daemon_process.ts";
 import { recordCommandLines } from "../tests/support/releases/command_lines.ts";
+import { effectLines, runCalls } from "../tests/support/releases/effect_script.ts";
 import { FIRST_RELEASE, isSince, RECORDINGS } from "../tests/support/releases/recordings.ts";
 import { recordDay, recordSession, recordSites, recordTeams } from "../tests/support/releases/session.ts";
 import { recordSettings } from "../tests/support/releases/settings.ts";
@@ -57,6 +58,7 @@ async function record(version: string, commit: string, built: string | undefined
   }
   if (isSince(version, "0.4.0")) await write("sites.json", () => recordSites(version, executable));
   if (version === TEAM_RELEASE) await write("teams.json", () => recordTeams(executable));
+  if (isSince(version, "0.5.0")) await write("effects.json", () => runCalls(effectLines(), executable));
   await write("session.json", () => recordSession(version, executable));
 }
 

@@ -46,6 +46,7 @@ export const BEYOND_DEMO: Readonly<Record<string, readonly string[]>> = {
   "groff-base": ["tests/unit/cli/help/help_test.ts"],
   "iperf3": [],
   "ipmitool": ["tests/support/bmc.ts"],
+  "jq": [],
   "libfaketime": ["scripts/lab/faults/clock.ts"],
   "lzop": ["tests/lab/support/foreign_archives.ts", "tests/unit/storage/imports/images_test.ts"],
   "openipmi": ["tests/support/bmc.ts"], // with ipmi_sim
