@@ -28,6 +28,8 @@ export class Recorder {
     part: Pick<Part, "name" | "files" | "command">,
     { junit, usage }: Pick<PartRun, "junit" | "usage">,
   ): Promise<void> {
+    // A check of a few files' types says nothing about the check of all, which has the same name.
+    if (part.command?.some((word) => word.endsWith("_test.ts"))) return;
     const results = resultsByFile(junit);
     const names = part.command ? [part.name] : part.files;
     const testSeconds = new Map(names.map((name) => [name, results.get(name)?.seconds ?? 0]));
