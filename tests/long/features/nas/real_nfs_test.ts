@@ -64,7 +64,8 @@ Deno.test("a NAS is mounted by systemd for the sandboxed daemon, and returns aft
   });
 
   await step("storage forget refuses while it is in use, and then removes all but the files", async () => {
-    await desk.must("systemd-run --unit user --working-directory /vms/ds/backups sleep 1h");
+    // With --working-directory, systemd would stop the service together with the mount.
+    await desk.must("systemd-run --service-type exec --unit user env --chdir /vms/ds/backups sleep 1h");
     await refuses("forget backups", /Cannot unmount pool .* busy/);
     await desk.must(
       "systemctl stop user && virtx vm delete web --storage --yes && virtx trash empty --all --yes",
@@ -74,12 +75,16 @@ Deno.test("a NAS is mounted by systemd for the sandboxed daemon, and returns aft
     assert.match(await desk.must("find /srv/backups -name '*.qcow2'"), /qcow2/);
   });
 
-  await inTurn("a single file can be restored, although the sandbox hides the kernel's modules", async () => {
-    await desk.must(
-      `mkdir /tmp/guest && echo 42 >/tmp/guest/answer && mke2fs -q -d /tmp/guest /vms/ds/files.raw 8M
+  await inTurn(
+    "the appliance of libguestfs starts, although the sandbox hides the kernel's modules",
+    async () => {
+      await desk.must(
+        `mkdir /tmp/guest && echo 42 >/tmp/guest/answer && mke2fs -q -d /tmp/guest /vms/ds/files.raw 8M
       virtx vm create files --memory 64MiB --disk path=/vms/ds/files.raw && virtx vm backup files`,
-    );
-    const fetch = "virtx backup files files /answer --to /tmp/answer && cat /tmp/answer";
-    assert.match(await lab.host().exec(["bash", "-c", fetch], { timeoutMs: 3_600_000 }), /^42$/m);
-  });
+      );
+      // Its boot would be emulated twice, and take too long. backup_files_test.ts reads files with it.
+      await desk.must("systemd-run --unit listing virtx backup files files /");
+      await desk.shows("pgrep --full --list-full qemu-syste[m]", /-kernel \/var\/cache\/virtxd-guestfs\//);
+    },
+  );
 });
