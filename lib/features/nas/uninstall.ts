@@ -13,7 +13,7 @@ export const NAS_DEPENDENCIES: readonly Dependency[] = [
     kind: "warning",
     what: "NFS pools that virtxd has mounted",
     effect: "Their mount units stay. A mount that fails at boot is no longer tried again.",
-    todo: "To unmount one that no VM needs, run `virtx storage forget POOL`.",
+    todo: "To unmount one that no VM needs, forget the pool first.",
     find: mountPoints,
   },
   {
