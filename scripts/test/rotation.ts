@@ -49,6 +49,7 @@ export const QUICK_SHARES: ReadonlyMap<string, number> = new Map(
     "page": 0.9,
     "real_systemd": 0.85,
     "release": 0.8,
+    "repositories": 0.7,
     "snapshot_faults": 0.3,
     "storage_kill": 0.45,
     "sudo": 0.6,
