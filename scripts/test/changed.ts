@@ -18,6 +18,7 @@ export const STRUCTURAL_TESTS: readonly string[] = [
   "destructive_calls",
   "layers",
   "manual",
+  "messages",
   "page/parity",
   "releases",
   "scripts/reference",

@@ -18,7 +18,7 @@ interface SourceText {
 export const WEB = /^lib\/(page|features\/\w+\/web)\//;
 /** Their texts are for terminals, the daemon's log and the API's reference. */
 export const NOT_FOR_WEB = new RegExp(
-  "/(cli|client|doctor|setup|recovery|serve|docs|opentofu)[/.]|/(error_codes|flag_labels|remedies|suggestions|prose_commands|remedies/actions)\\.ts|" +
+  "/(cli|client|doctor|setup|uninstall|recovery|serve|docs|opentofu)[/.]|/(error_codes|flag_labels|remedies|suggestions|prose_commands|remedies/actions)\\.ts|" +
     "/daemon/(settings|credentials|cluster|served_api|local_host)\\.ts|/remedies/controls|/live/recalled",
 );
 

@@ -126,6 +126,7 @@ Deno.test("the texts of lib/", async (t) => {
       "tests/fixtures/cli/help.txt",
       "lib/setup/setup_help.ts",
       "lib/setup/setup_arguments.ts",
+      "lib/setup/uninstall/arguments.ts",
     ]
       .flatMap((path) => flagsIn(Deno.readTextFileSync(`${ROOT}/${path}`).replaceAll('"', " ")));
     const known = new Set([...flags.flatMap(({ name, alias }) => [name, alias]), ...ofDaemon]);

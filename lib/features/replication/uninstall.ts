@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Dependency, type Finder, namesOf } from "../../setup/uninstall/dependency.ts";
+import { FIRST_SWITCHOVER_CAPABILITY } from "./model/settings.ts";
 import { CHECKED_VISITS_CAPABILITY } from "./model/sharing.ts";
 
 export const REPLICATION_DEPENDENCIES: readonly Dependency[] = [
@@ -27,6 +28,14 @@ export const REPLICATION_DEPENDENCIES: readonly Dependency[] = [
     effect: "A visit no longer ends with its login at home, and a visitor can create credentials.",
     todo: "Run `virtx remote update NAME --share none`.",
     find: (host) => host.ifSecured("GET /remotes", (remotes) => namesOf(remotes, ({ share }) => share)),
+  },
+  {
+    matters: "0.6.0",
+    kind: "warning",
+    what: "Remotes",
+    capabilities: [FIRST_SWITCHOVER_CAPABILITY],
+    effect: "They can only move a VM here once they have replicated it.",
+    find: (host) => host.ifSecured("GET /remotes", namesOf),
   },
   {
     matters: "0.5.0",
