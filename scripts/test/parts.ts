@@ -29,7 +29,7 @@ const INSTALLING = /^tests\/(fresh\/.*|long\/(demo|distribution|host|packages|re
 
 /** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =
-  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|stock|zfs)\/.*|long\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts|crowd)_test\.ts)$/;
+  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|stock|zfs)\/.*|lab\/soak_test\.ts|long\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts|crowd)_test\.ts)$/;
 
 /** Directories of unit tests that are large, or that change or measure the process in which they run. */
 const APART =
