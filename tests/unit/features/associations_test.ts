@@ -19,6 +19,7 @@ const WITHOUT_ASSOCIATIONS: Readonly<Record<string, string>> = {
   imports: "it only creates VMs",
   isolation: "the mark is part of the domain's XML",
   launch: "it only creates VMs",
+  nas: "it only mounts pools",
   notifications: "its targets select problems, not VMs",
   report: "it only reads",
   search: "it only reads",
