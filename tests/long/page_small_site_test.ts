@@ -52,6 +52,16 @@ Deno.test("a small site adds servers, moves and restores VMs, and orders their s
     await page.getByRole("link", { name: "virt1", exact: true }).first().click();
     await button(page, "Drain").first().waitFor();
     assert.equal(await button(page, "Cordon").count(), 0);
+    for (const [path, column] of [["/ui/operations", "Started"], ["/ui/vms", "Memory"]]) {
+      await page.goto(path);
+      await page.getByRole("columnheader", { name: column }).waitFor();
+      assert.equal(await page.getByRole("columnheader", { name: "Host" }).count(), 0, path);
+      await ui.look(`alone-${path.split("/").at(-1)}`);
+    }
+    await page.goto("/ui/vms/new");
+    await page.getByLabel("vCPUs", { exact: true }).waitFor();
+    assert.equal(await page.getByLabel("Host", { exact: true }).count(), 0);
+    await ui.look("alone-new-vm");
     await openVm("db");
     await ui.press("More");
     await page.getByRole("button", { name: /^Move.*there is no other server/, disabled: true }).waitFor();

@@ -36,6 +36,7 @@ export const ISCSI: Offer = {
         { key: "task", label: "Task", options: Object.entries(TASKS).map(([key, [text]]) => [key, text]) },
         task !== "rescan" && { key: "portal", label: "Portal", placeholder: "host[:port]", isRequired: true },
         task.startsWith("log") && { key: "target", label: "Target IQN", isRequired: true },
+        !cluster.isAlone &&
         { key: "host", label: "Host", options: hostChoices(task === "discover" ? "Any" : "All") },
       ],
       plan({ task, portal, target, host }): Plan {

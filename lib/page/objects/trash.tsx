@@ -127,7 +127,7 @@ async function restore(entry: TrashedVm, isAtRemote: boolean): Promise<void> {
     action: "Restore",
     initial: { host: suggested, name: "", dropsNics: denied.length > 0 },
     fields: () => [
-      definition && { key: "host", label: "Host", options },
+      definition && !cluster.isAlone && { key: "host", label: "Host", options },
       definition &&
       {
         key: "name",

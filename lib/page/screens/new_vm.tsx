@@ -181,6 +181,8 @@ function NewVmForm(
       .map((net) => [networkWord(net), networkTitle(net)]),
   );
   if (values.net !== "" && !nets.has(values.net)) nets.set(values.net, values.net); // of another host
+  // With the pool on a single host, and with the host where no pool is asked for.
+  const networkSharesRow = cluster.isAlone ? !like : !!like;
   const deviceHost = values.host || hosts[0]?.uuid;
   // A template or a similar VM brings the rest of the hardware.
   const isFresh = !template && !like;
@@ -263,18 +265,20 @@ function NewVmForm(
             <Field label="Pool" options={pools} {...field("pool")} />
           </div>
         )}
-        <div class="half">
-          <Field
-            label="Host"
-            options={[
-              ["", "Automatic"],
-              ...hosts.map(({ uuid, name }) => [uuid, hostTitle(uuid, name)] as const),
-            ]}
-            {...field("host")}
-          />
-        </div>
+        {!cluster.isAlone && (
+          <div class="half">
+            <Field
+              label="Host"
+              options={[
+                ["", "Automatic"],
+                ...hosts.map(({ uuid, name }) => [uuid, hostTitle(uuid, name)] as const),
+              ]}
+              {...field("host")}
+            />
+          </div>
+        )}
         {asks("net") && (
-          <div class={like ? "half" : "whole"}>
+          <div class={networkSharesRow ? "half" : "whole"}>
             <Field label="Network" options={[...nets, ["", "None"]]} {...field("net")} problem={undefined} />
           </div>
         )}

@@ -90,7 +90,7 @@ export function OperationTable({ operations }: { readonly operations: readonly O
                 <tr>
                   <th>Operation</th>
                   <th>State</th>
-                  <th>Host</th>
+                  {!cluster.isAlone && <th>Host</th>}
                   <th>By</th>
                   <th>Started</th>
                   <th>Duration</th>
@@ -139,9 +139,11 @@ function Row({ operation }: { readonly operation: Operation }) {
       <td>
         <OperationState operation={operation} />
       </td>
-      <td data-label="Host">
-        <HostLink uuid={host} />
-      </td>
+      {!cluster.isAlone && (
+        <td data-label="Host">
+          <HostLink uuid={host} />
+        </td>
+      )}
       <td data-label="By">
         <UserName id={by} />
       </td>

@@ -167,7 +167,7 @@ export function VmGrid({ vms, lines, fold, chosen, choose, cursor, setCursor }: 
             <span class="unseen">Select all</span>
           </label>
         </div>
-        {COLUMNS.map(({ id, title }) => (
+        {COLUMNS.filter(({ id }) => id !== "host" || !cluster.isAlone).map(({ id, title }) => (
           <div
             key={id}
             role="columnheader"
@@ -213,13 +213,12 @@ export function VmGrid({ vms, lines, fold, chosen, choose, cursor, setCursor }: 
                 number={first + at + 2}
                 isChosen={chosen.has(vm.uuid)}
                 isCursor={vm.uuid === cursor}
+                hostName={cluster.isAlone ? undefined : cluster.hostName(vm.host)}
                 {...factsOf(vm)}
                 load={loads(vm)}
                 address={addressOf(vm)}
                 activity={activityOf(vm.uuid) ?? (isAwaited(vm.uuid) ? "Waiting" : undefined)}
-                context={`${cluster.isLive} ${cluster.hostName(vm.host)} ${cluster.mayOperate(vm)} ${
-                  whyNoStart(vm)
-                }`}
+                context={`${cluster.isLive} ${cluster.mayOperate(vm)} ${whyNoStart(vm)}`}
                 toggle={toggle}
               />
             )
@@ -274,6 +273,8 @@ interface RowProps {
   readonly number: number;
   readonly isChosen: boolean;
   readonly isCursor: boolean;
+  /** A single host does not name itself. */
+  readonly hostName: string | undefined;
   readonly disks: string;
   readonly warning: string | undefined;
   readonly uptime: string;
@@ -298,7 +299,7 @@ class Row extends Component<RowProps> {
 
   render() {
     const { vm, number, isChosen, isCursor, disks, load, uptime, backup, address, activity } = this.props;
-    const { warning } = this.props;
+    const { warning, hostName } = this.props;
     const { uuid, name } = vm;
     const open = ({ target }: MouseEvent) => {
       const isOnControl = target instanceof Element && target.closest("a, button, label");
@@ -331,9 +332,11 @@ class Row extends Component<RowProps> {
         <div role="gridcell" class="state">
           <VmState vm={vm} />
         </div>
-        <div role="gridcell" class="host">
-          <span>{cluster.hostName(vm.host)}</span>
-        </div>
+        {hostName !== undefined && (
+          <div role="gridcell" class="host">
+            <span>{hostName}</span>
+          </div>
+        )}
         <div role="gridcell" class="vcpus">{vm.vcpus}</div>
         <div role="gridcell" class="memory">{vm.memory ? amount(vm.memory) : "–"}</div>
         <div role="gridcell" class="disks">{disks}</div>

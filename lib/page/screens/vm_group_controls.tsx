@@ -31,7 +31,7 @@ export function GroupChoice(): JSX.Element {
       onChange={({ currentTarget }) => setParameter("group", currentTarget.value)}
     >
       <option value="">No grouping</option>
-      <option value="host">Group by host</option>
+      {(!cluster.isAlone || by === "host") && <option value="host">Group by host</option>}
       <option value="stack">Group by stack</option>
       {tagOptions}
     </select>

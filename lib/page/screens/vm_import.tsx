@@ -194,7 +194,7 @@ function ImportForm(
       isLoading={sized.isOutdated}
       fields={(values) => [
         { key: "name", label: "Name", isRequired: true, isHalf: true },
-        { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
+        !cluster.isAlone && { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
         ...former.map((name) => ({
           key: `net ${name}`,
           label: `Network for “${name}”`,

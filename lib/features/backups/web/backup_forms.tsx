@@ -199,7 +199,7 @@ function NewVmForm(
           ? { key: "name", label: "Name of the new VM", isRequired: true }
           : { key: "name", label: "New name", hint: "If another VM has its name by now." },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
-        { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
+        !cluster.isAlone && { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
         ...mapping.fields(isolated),
         { key: "isolated", label: "Isolate it from all networks" },
         LIVE_FIELD,

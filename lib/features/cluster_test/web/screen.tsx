@@ -64,7 +64,7 @@ function LatestTest(): JSX.Element {
       empty={test?.error?.detail ?? "No results yet. A test tries each host and pool with throwaway VMs."}
       columns={[
         ["Check", ({ check, target }) => twoLines(check, target)],
-        ["Host", ({ host }) => host || "All"],
+        !cluster.isAlone && ["Host", ({ host }) => host || "All"],
         ["Result", ({ result }) => <Badge tone={TONES[result]} text={result} />],
         ["Time", ({ ms }) => ms > 0 && `${(ms / 1_000).toFixed(1)} s`],
         ["Detail", ({ detail, remedy }) => twoLines(advised(detail), advised(remedy))],
@@ -87,7 +87,7 @@ async function showTestForm(): Promise<void> {
     action: "Start",
     initial: { host: "", pool: "", model: "" },
     fields: () => [
-      { key: "host", label: "Host", options: [["", "All"], ...hosts], isHalf: true },
+      !cluster.isAlone && { key: "host", label: "Host", options: [["", "All"], ...hosts], isHalf: true },
       { key: "pool", label: "Pool", options: [["", "All"], ...pools], isHalf: true },
       { key: "model", label: "CPU model", issue: "cpu_model", placeholder: "host-model", isAdvanced: true },
     ],
