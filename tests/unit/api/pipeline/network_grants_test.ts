@@ -196,6 +196,7 @@ Deno.test("a team uses what it is granted", async (t) => {
     const cluster = {
       call: (line: string) => line === "GET /oidc" ? Promise.resolve({}) : admin.does(line),
       vms: () => [],
+      hosts: () => [],
     };
     const [advice] = grantAdvice(await scopedUsers(cluster as never, Date.now()) ?? assert.fail());
     assert.match(advice?.what ?? "", /^token "old" can connect VMs to every bridge/);
