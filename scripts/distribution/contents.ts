@@ -26,7 +26,7 @@ const SHARE = "/usr/share/virtxd";
 const DOCUMENTS = "/usr/share/doc/virtxd";
 
 /** The directories that belong to the package alone. */
-export const OWN_DIRECTORIES = [SHARE, DOCUMENTS];
+export const OWN_DIRECTORIES = [SHARE, DOCUMENTS, dirname(guestsUnitPaths(PACKAGED_UNITS).link)];
 
 /** Files of the project, by their place in the package. */
 const COPIES: Readonly<Record<string, string>> = {
