@@ -28,10 +28,14 @@ export function Advice(props: AdviceProps): JSX.Element {
   const all = `${text} ${String(props.more ?? "")}`;
   const load = useContext(AdviceLoader);
   const [Loaded, setLoaded] = useState<View>();
+  const [hasFailed, setFailed] = useState(false);
   useLayoutEffect(() => {
-    if (!Loaded && mayAdvise(all)) load?.().then((view) => setLoaded(() => view), () => {});
+    if (!Loaded && mayAdvise(all)) load?.().then((view) => setLoaded(() => view), () => setFailed(true));
   }, [all]);
-  return Loaded ? <Loaded {...props} /> : <>{props.part !== "button" && text}</>;
+  if (Loaded) return <Loaded {...props} />;
+  if (props.part === "button") return <></>;
+  const isLoading = load !== undefined && !hasFailed && mayAdvise(text);
+  return isLoading ? <span class="unadvised" aria-busy>{text}</span> : <>{text}</>;
 }
 
 /** Shows the texts among some children as {@link Advice}. */
