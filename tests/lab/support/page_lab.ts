@@ -78,7 +78,7 @@ export async function linkedPaths(page: Page): Promise<readonly string[]> {
   // The button goes away by itself if all tabs turn out to be in use.
   await page.evaluate(`document.querySelector(".tabs button")?.click()`);
   await button(page, "More tabs").waitFor({ state: "detached" });
-  const links = await page.locator(":is(.sections, .tabs) a:not([aria-current])").all();
+  const links = await page.locator(":is(.sections, .tabs, .views) a:not([aria-current])").all();
   return await Promise.all(links.map(async (link) => `${await link.getAttribute("href")}`));
 }
 
