@@ -262,6 +262,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passesOnce(`DELETE ${vm}/snapshots?name=a`, null, /no_such_snapshot/);
     await passes(`POST ${vm}/snapshots/forget`);
     await passes(`POST ${vm}/backups`);
+    await passes(`DELETE ${vm}/backups/tracking`);
+    await fails(`DELETE /vms/${nobody}/backups/tracking`, null, /no_such_vm/);
     await passes(`POST ${vm}/disks/sparsify`);
     await passes(`POST /leases/${uuid}/break`);
   });
@@ -292,6 +294,17 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes(`PUT ${vm}/register`, { host: one });
     await fails(`PUT ${vm}/register`, { host: two }, /vm_on_other_host/);
     await lab.host(1).exec(["virsh", "undefine", uuid]);
+    const problem = await until("a problem of the VM", async () => {
+      const { items } = await cluster.daemon(2).json<{ items: { id: string }[] }>("GET", "/problems");
+      return items.find(({ id }) => id.endsWith(uuid))?.id;
+    });
+    await passes("POST /problems/mute", { problems: [problem], duration: 3_600 });
+    await passes("POST /problems/unmute", { problems: [problem] });
+    await fails(
+      "POST /problems/mute",
+      { problems: [`vm_crashed:vm:${nobody}`], duration: 60 },
+      /no open problem/,
+    );
     await passes(`PUT ${vm}/register`, { host: one });
     const entry = async () =>
       (await cluster.daemon(1).json<{ items: { id: string }[] }>("GET", "/trash")).items[0]?.id;
