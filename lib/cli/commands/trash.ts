@@ -82,7 +82,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
     ],
     examples: [
       { command: "virtx trash empty web2 --yes", summary: "The deleted disks of web2, without asking" },
-      { command: "virtx trash empty --pool ssd", summary: "Free space in one pool" },
+      { command: "virtx trash empty --pool /vms --yes", summary: "Free space in one pool" },
       { command: "virtx trash empty --all --yes", summary: "Everything" },
     ],
     load: () => import("../run/storage/trash_empty.ts"),
