@@ -19,8 +19,8 @@ Deno.test("each backup has the data of its instant", async (t) => {
   const moments = new Map<string, Content>();
   let atSnapshot = vm.content;
   /** Returns why the copy of the qcow2 disk is complete. Empty if it only has the changes. */
-  const backUp = async () => {
-    await vm.must("vm backup");
+  const backUp = async (command = "vm backup") => {
+    await vm.must(command);
     const { name = "", disks = [] } = (await vm.backups()).at(-1) ?? {};
     moments.set(name, vm.content);
     await vm.requireFiles([0, 1].map((n) => `${root}/${name}/disk${n}.qcow2`), vm.content, name);
@@ -102,7 +102,8 @@ Deno.test("each backup has the data of its instant", async (t) => {
     await vm.must(`backup restore ${name} --yes`);
     vm.content = content;
     await vm.check("in place");
-    assert.match(await backUp(), /no backup to build on|path has changed/);
+    assert.match(await backUp("vm backup --incremental"), /no backup to build on|path has changed/);
+    assert.equal(await backUp(), "the VM is off");
     await vm.must("vm start");
   });
 
