@@ -39,8 +39,9 @@ export class BackedUpSource {
     return source;
   }
 
-  async setJob(flags = ""): Promise<void> {
-    const settings = `--schedule '0 0 29 2 *' --bandwidth 1MiB --pool ${this.pool} --keep-last 50`;
+  async setJob(flags = "", bandwidthMiB = 1): Promise<void> {
+    const settings =
+      `--schedule '0 0 29 2 *' --bandwidth ${bandwidthMiB}MiB --pool ${this.pool} --keep-last 50`;
     await this.desk.must(`virtx backup job set slow --vm db ${settings} ${flags}`);
   }
 

@@ -68,6 +68,8 @@ Deno.test("replication on real lines", async (t) => {
       500,
     );
     await Promise.all([replicate(["nat"]), underWay.then(forgetConnections)]);
+    // The comparison of the disks may have outlasted the idle connections.
+    await a.must("virtx replica sync nat");
     await forgetConnections();
     await a.must("virtx vm start nat && virtx vm kill nat --yes && virtx replica sync nat");
   });

@@ -93,7 +93,12 @@ Deno.test("a long backup lets its VM's replication go on", async (t) => {
     "where no snapshot is possible, cycles wait for QEMU's copy, but not for the stage's move",
     async () => {
       await desk.must(`virsh snapshot-create-as ${vm.uuid} internal`);
-      const limited = `virsh blockjob ${vm.uuid} vda --raw | grep -q 'bandwidth=1\\b' && echo begun`;
+      // libvirt starts the job without a limit, and QEMU may copy 100 MiB before it gets one.
+      const alias = /<disk [^]*?<alias name='([^']+)'/.exec(await desk.must(`virsh dumpxml ${vm.uuid}`))?.[1];
+      const write = `qemu-io -d /machine/peripheral/${alias}/virtio-backend "write -q -P 8 7G 700M"`;
+      await desk.must(`virsh qemu-monitor-command ${vm.uuid} --hmp '${write}' && virtx replica sync db`);
+      await source.setJob("", 16);
+      const limited = `virsh blockjob ${vm.uuid} vda --raw | grep -q 'bandwidth=16\\b' && echo begun`;
       const backup = await source.beginSlowBackup(limited);
       const { error } = await sites.until(1, "db", ({ activity }) => /waiting for a backup/.test(activity));
       assert.equal(error, "");
@@ -105,6 +110,7 @@ Deno.test("a long backup lets its VM's replication go on", async (t) => {
         /its replica waits while QEMU copies the disks.*libvirt has snapshots of it/,
       );
       await desk.must(`virsh snapshot-delete ${vm.uuid} internal`);
+      await source.setJob();
       await source.requireAllWell();
     },
   );
