@@ -105,7 +105,12 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     free.written.marker(),
   ]);
   {
+    // Unlike with NFS, not even SIGKILL ends the wait for a request that the FUSE server has already read.
+    const guests = [leased, unwanted, spare].map(({ pid }) => pid).join(" ");
+    await here.must(`kill -STOP ${guests}`);
+    await delay(1_000);
     using _hung = storage.hang();
+    await here.must(`kill -CONT ${guests}`);
     const began = Date.now();
     await step("status counts down to the moment at which sanlock acts", async () => {
       const countdown = async () => /sanlock kills (.*?) in (\d+) s/.exec(await health()) ?? undefined;
