@@ -33,9 +33,9 @@ export function Advice(props: AdviceProps): JSX.Element {
     if (!Loaded && mayAdvise(all)) load?.().then((view) => setLoaded(() => view), () => setFailed(true));
   }, [all]);
   if (Loaded) return <Loaded {...props} />;
-  if (props.part === "button") return <></>;
-  const isLoading = load !== undefined && !hasFailed && mayAdvise(text);
-  return isLoading ? <span class="unadvised" aria-busy>{text}</span> : <>{text}</>;
+  const shown = props.part !== "button" && text;
+  const isLoading = shown && load !== undefined && !hasFailed && mayAdvise(text);
+  return isLoading ? <span class="unadvised" aria-busy>{shown}</span> : <>{shown}</>;
 }
 
 /** Shows the texts among some children as {@link Advice}. */
