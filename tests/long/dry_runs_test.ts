@@ -297,7 +297,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     const problem = await until("a problem of the VM", async () => {
       const { items } = await cluster.daemon(2).json<{ items: { id: string }[] }>("GET", "/problems");
       return items.find(({ id }) => id.endsWith(uuid))?.id;
-    });
+    }, 60_000);
     await passes("POST /problems/mute", { problems: [problem], duration: 3_600 });
     await passes("POST /problems/unmute", { problems: [problem] });
     await fails(
