@@ -4,7 +4,7 @@
  * the whole disk to a stage, and then makes the increment as usual. That has every write since the previous
  * backup, so the increment on top of the copy is the disk at the instant of the new backup.
  */
-import { backupXml, guestDisks } from "../../../domain_xml/copies/backups.ts";
+import { guestDisks } from "../../../domain_xml/copies/backups.ts";
 import { orRefusal, VirtxError } from "../../../model/error.ts";
 import { mention, msg } from "../../../model/message.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
@@ -13,6 +13,7 @@ import { diskFile } from "../../../storage/backups/layout.ts";
 import type { Content } from "../../../storage/content.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import {
+  beginGuestCopy,
   type GuestBackupOptions,
   type GuestBackupPlan,
   guestCopyWaiter,
@@ -90,8 +91,8 @@ export async function beginReferences(
     copies.push({ ...disk, stage, file });
   }
   if (copies.length === 0) return undefined;
-  const ended = guestCopyWaiter(o, plan, copies, staging.requireReserve, control);
-  await hypervisor.backups.begin(place.vm, backupXml(copies), [], []);
+  const ended = guestCopyWaiter(o, plan, staging.requireReserve, control);
+  await beginGuestCopy(o, plan, copies);
   return { copies, ended };
 }
 

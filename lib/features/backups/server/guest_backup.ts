@@ -161,7 +161,7 @@ export async function beginGuestBackup(
   plan: GuestBackupPlan,
   control?: OperationControl,
 ) {
-  const { hypervisor, store } = o;
+  const { store } = o;
   const { place } = plan;
   const { disks, sources, checkpoints, stages, requireReserve } = await planGuestJob(o, plan, control);
   const copied: (Source & NewBackupImage)[] = [];
@@ -171,8 +171,8 @@ export async function beginGuestBackup(
     copied.push({ ...disk, ...image });
   }
   const since = copied.flatMap(({ since: name, target: disk }) => name ? [{ name, disk }] : []);
-  const begin = () => hypervisor.backups.begin(place.vm, backupXml(copied), checkpoints, since);
-  const copyEnded = guestCopyWaiter(o, plan, copied, requireReserve, control);
+  const begin = () => beginGuestCopy(o, plan, copied, checkpoints, since);
+  const copyEnded = guestCopyWaiter(o, plan, requireReserve, control);
   const consistency = await (plan.atInstant?.(begin) ?? o.freezes.whileFrozen(place.vm, begin, control));
   const ended = async (signal: AbortSignal) => {
     await copyEnded(signal);
@@ -220,19 +220,29 @@ export function compressionOf(
   };
 }
 
-/** Call it before the job begins. The result limits the job's rate, and waits until it has succeeded. */
+/** Begins libvirt's job, and limits its rate at once: libvirt can only begin one without a limit. */
+export async function beginGuestCopy(
+  { hypervisor }: Pick<GuestBackupOptions, "hypervisor">,
+  { place, bandwidthMiB = 0 }: GuestBackupPlan,
+  copied: readonly (CopiedDisk & { readonly bytes: number })[],
+  checkpoints: readonly DiskCheckpoint[] = [],
+  since: readonly DiskCheckpoint[] = [],
+): Promise<void> {
+  await hypervisor.backups.begin(place.vm, backupXml(copied), checkpoints, since);
+  for (const [{ target }, rateMiB] of diskRatesMiB(copied, bandwidthMiB)) {
+    await hypervisor.backups.limit(place.vm, target, rateMiB * 2 ** 20);
+  }
+}
+
+/** Call it before the job begins. The result waits until the job has succeeded. */
 export function guestCopyWaiter(
   { hypervisor, store }: GuestBackupOptions,
-  { place, live, bandwidthMiB = 0 }: GuestBackupPlan,
-  copied: readonly { readonly target: string; readonly bytes: number }[],
+  { place, live }: GuestBackupPlan,
   requireReserve: () => Promise<void>,
   control?: OperationControl,
 ): (signal: AbortSignal) => Promise<void> {
   const requireSuccess = backupJobCheck(hypervisor, place.vm, live);
   return async (signal) => {
-    for (const [{ target }, rateMiB] of diskRatesMiB(copied, bandwidthMiB)) {
-      await hypervisor.backups.limit(place.vm, target, rateMiB * 2 ** 20);
-    }
     await store.guard(
       place,
       (signal) => backupJobEnded(hypervisor, place.vm, signal, control, requireReserve),

@@ -93,7 +93,7 @@ Deno.test("a long backup lets its VM's replication go on", async (t) => {
     "where no snapshot is possible, cycles wait for QEMU's copy, but not for the stage's move",
     async () => {
       await desk.must(`virsh snapshot-create-as ${vm.uuid} internal`);
-      // libvirt starts the job without a limit, and QEMU may copy 100 MiB before it gets one.
+      // libvirt starts the job without a limit, so QEMU could finish a small increment before it gets one.
       const alias = /<disk [^]*?<alias name='([^']+)'/.exec(await desk.must(`virsh dumpxml ${vm.uuid}`))?.[1];
       const write = `qemu-io -d /machine/peripheral/${alias}/virtio-backend "write -q -P 8 7G 700M"`;
       await desk.must(`virsh qemu-monitor-command ${vm.uuid} --hmp '${write}' && virtx replica sync db`);
