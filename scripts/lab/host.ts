@@ -165,12 +165,10 @@ export class LabHost implements ServiceHost {
   async install(file: string, path: string): Promise<void> {
     const target = await this.path(path);
     await Deno.mkdir(target.slice(0, target.lastIndexOf("/")), { recursive: true });
-    await Deno.copyFile(file, target).catch(async (error) => {
-      // A compiled executable cannot be overwritten while it runs.
-      if (!/os error 26\b/.test(error.message)) throw error;
-      await Deno.remove(target);
-      await Deno.copyFile(file, target);
-    });
+    // A compiled executable cannot be overwritten while it runs, but it can be replaced.
+    const copy = `${target}.new`;
+    await Deno.copyFile(file, copy);
+    await Deno.rename(copy, target);
   }
 
   async status(): Promise<HostStatus> {
