@@ -52,7 +52,12 @@ Deno.test("a small site adds servers, moves and restores VMs, and orders their s
     await page.getByRole("link", { name: "virt1", exact: true }).first().click();
     await button(page, "Drain").first().waitFor();
     assert.equal(await button(page, "Cordon").count(), 0);
-    for (const [path, column] of [["/ui/operations", "Started"], ["/ui/vms", "Memory"]] as const) {
+    for (
+      const [path, column] of [["/ui/operations", "Started"], ["/ui/vms", "Memory"], [
+        "/ui/access/audit",
+        "Result",
+      ]] as const
+    ) {
       await page.goto(path);
       await page.getByRole("columnheader", { name: column }).waitFor();
       assert.equal(await page.getByRole("columnheader", { name: "Host" }).count(), 0, path);

@@ -41,6 +41,8 @@ export function Audit(): JSX.Element {
   const { value, error } = useAnswer([object, who, host, until, round], (signal) => search(filters, signal), {
     afterMs: TYPING_MS,
   });
+  // A server that is alone may still keep the logs of hosts that have left.
+  const showsHosts = !cluster.isAlone || host !== "" || !!value?.items.some(({ isCopy }) => isCopy);
   return (
     <List
       title="Latest entries"
@@ -55,6 +57,7 @@ export function Audit(): JSX.Element {
         ["Action", (entry) => twoLines(actionOf(entry), auditTarget(entry, nameOf))],
         ["User", ({ who, from }) => twoLines(who ? <UserName id={who} /> : "Unknown", from)],
         ["Result", resultOf],
+        showsHosts &&
         ["Host", ({ hostName, isCopy }) => twoLines(hostName, isCopy && "From the copy of its log")],
         ["Time", ({ time }) => dateText(time, "medium")],
       ]}
@@ -69,12 +72,14 @@ export function Audit(): JSX.Element {
           set={(text) => setParameter("object", text)}
         />
         <Field label="User" placeholder="All" value={who} set={(text) => setParameter("who", text)} />
-        <Field
-          label="Host"
-          value={host}
-          set={(uuid) => setParameter("host", uuid)}
-          options={[["", "All"], ...cluster.hostsByName.map(({ uuid, name }) => [uuid, name] as const)]}
-        />
+        {showsHosts && (
+          <Field
+            label="Host"
+            value={host}
+            set={(uuid) => setParameter("host", uuid)}
+            options={[["", "All"], ...cluster.hostsByName.map(({ uuid, name }) => [uuid, name] as const)]}
+          />
+        )}
         <Field label="Until" type="date" value={until} set={(day) => setParameter("until", day)} />
       </div>
       {!!value?.missing.length && <Note tone="warn">Cannot read the log of {nameList(value.missing)}.</Note>}

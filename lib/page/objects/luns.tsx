@@ -9,7 +9,7 @@ import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { type Plan, showForm, showReport } from "../parts/form_dialog.tsx";
-import { hostChoices } from "../parts/host_choices.ts";
+import { hostChoices, hostField } from "../parts/host_choices.ts";
 import type { Offer } from "../parts/list.tsx";
 import { Badge } from "../parts/states.tsx";
 import { confirmed, twoLines } from "./common.tsx";
@@ -36,8 +36,7 @@ export const ISCSI: Offer = {
         { key: "task", label: "Task", options: Object.entries(TASKS).map(([key, [text]]) => [key, text]) },
         task !== "rescan" && { key: "portal", label: "Portal", placeholder: "host[:port]", isRequired: true },
         task.startsWith("log") && { key: "target", label: "Target IQN", isRequired: true },
-        !cluster.isAlone &&
-        { key: "host", label: "Host", options: hostChoices(task === "discover" ? "Any" : "All") },
+        hostField(hostChoices(task === "discover" ? "Any" : "All")),
       ],
       plan({ task, portal, target, host }): Plan {
         // Failed hosts are asked too, so that the user learns that they were left out.

@@ -12,7 +12,7 @@ import { cluster } from "../live/store.ts";
 import { Ago, Note } from "../parts/basics.tsx";
 import { flags } from "../parts/flags.ts";
 import { FormDialog, showForm } from "../parts/form_dialog.tsx";
-import { hostChoices } from "../parts/host_choices.ts";
+import { hostChoices, hostField } from "../parts/host_choices.ts";
 import { List, Offers } from "../parts/list.tsx";
 import { showDialog, tell } from "../parts/overlays.tsx";
 import { capitalised } from "../parts/states.tsx";
@@ -127,7 +127,7 @@ async function restore(entry: TrashedVm, isAtRemote: boolean): Promise<void> {
     action: "Restore",
     initial: { host: suggested, name: "", dropsNics: denied.length > 0 },
     fields: () => [
-      definition && !cluster.isAlone && { key: "host", label: "Host", options },
+      definition && hostField(options),
       definition &&
       {
         key: "name",

@@ -14,7 +14,7 @@ import { go } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
 import { escaped, flags } from "../parts/flags.ts";
 import { FormDialog, type Plan, showForm } from "../parts/form_dialog.tsx";
-import { anyHost, hostChoices } from "../parts/host_choices.ts";
+import { anyHost, hostChoices, hostField } from "../parts/host_choices.ts";
 import { uploadFile, uploadImage } from "../parts/iso_upload.ts";
 import { showDialog } from "../parts/overlays.tsx";
 import { networkOptions, useNetworks } from "../parts/network_choices.ts";
@@ -194,7 +194,7 @@ function ImportForm(
       isLoading={sized.isOutdated}
       fields={(values) => [
         { key: "name", label: "Name", isRequired: true, isHalf: true },
-        !cluster.isAlone && { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
+        hostField(hostChoices("Automatic"), { isHalf: true }),
         ...former.map((name) => ({
           key: `net ${name}`,
           label: `Network for “${name}”`,

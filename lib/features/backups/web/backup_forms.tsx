@@ -9,7 +9,7 @@ import { cluster } from "../../../page/live/store.ts";
 import { vmWords } from "../../../page/parts/command_line.tsx";
 import { flags } from "../../../page/parts/flags.ts";
 import { FormDialog, showForm } from "../../../page/parts/form_dialog.tsx";
-import { anyHost, hostChoices } from "../../../page/parts/host_choices.ts";
+import { anyHost, hostChoices, hostField } from "../../../page/parts/host_choices.ts";
 import { showDialog } from "../../../page/parts/overlays.tsx";
 import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
 import { isOff, readVm } from "../../../page/actions/definitions.ts";
@@ -199,7 +199,7 @@ function NewVmForm(
           ? { key: "name", label: "Name of the new VM", isRequired: true }
           : { key: "name", label: "New name", hint: "If another VM has its name by now." },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
-        !cluster.isAlone && { key: "host", label: "Host", options: hostChoices("Automatic"), isHalf: true },
+        hostField(hostChoices("Automatic"), { isHalf: true }),
         ...mapping.fields(isolated),
         { key: "isolated", label: "Isolate it from all networks" },
         LIVE_FIELD,

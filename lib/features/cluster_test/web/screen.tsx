@@ -11,6 +11,7 @@ import { confirmed, dateText, twoLines } from "../../../page/objects/common.tsx"
 import type { FeatureTabs } from "../../../page/parts/feature.ts";
 import { flags } from "../../../page/parts/flags.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
+import { hostField } from "../../../page/parts/host_choices.ts";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { Badge } from "../../../page/parts/states.tsx";
 import { followTest, inTableOrder, tally } from "../client/follow.ts";
@@ -87,7 +88,7 @@ async function showTestForm(): Promise<void> {
     action: "Start",
     initial: { host: "", pool: "", model: "" },
     fields: () => [
-      !cluster.isAlone && { key: "host", label: "Host", options: [["", "All"], ...hosts], isHalf: true },
+      hostField([["", "All"], ...hosts], { isHalf: true }),
       { key: "pool", label: "Pool", options: [["", "All"], ...pools], isHalf: true },
       { key: "model", label: "CPU model", issue: "cpu_model", placeholder: "host-model", isAdvanced: true },
     ],

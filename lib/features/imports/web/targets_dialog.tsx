@@ -6,8 +6,7 @@ import { ApiError, ask } from "../../../page/live/api.ts";
 import { call, type Preview } from "../../../page/live/calls.ts";
 import { FormDialog } from "../../../page/parts/form_dialog.tsx";
 import type { FieldSpec } from "../../../page/parts/form_field.tsx";
-import { cluster } from "../../../page/live/store.ts";
-import { hostChoices } from "../../../page/parts/host_choices.ts";
+import { hostChoices, hostField } from "../../../page/parts/host_choices.ts";
 import { networkTitle, networkWord, useNetworks } from "../../../page/parts/network_choices.ts";
 import { usePoolChoices } from "../../../page/parts/pool_choices.ts";
 import { listed } from "../../../std/listed.ts";
@@ -73,13 +72,7 @@ export function TargetsDialog(
     )
       .map(({ key, label }) => ({ key, label })),
     { key: "keep_nic_names", label: "Keep the NIC names of Linux guests, such as ens192" },
-    !cluster.isAlone && {
-      key: "host",
-      label: "Host",
-      options: [["", "The best for each VM"], ...hosts],
-      isAdvanced: true,
-      isHalf: true,
-    },
+    hostField([["", "The best for each VM"], ...hosts], { isAdvanced: true, isHalf: true }),
     { key: "cpu_model", label: "CPU model", placeholder: "host-model", isAdvanced: true, isHalf: true },
     hasControl && { key: "power_off", label: "Power off guests that do not shut down", isAdvanced: true },
     hasControl && { key: "ignore_space", label: "Import even if a pool may run full", isAdvanced: true },
