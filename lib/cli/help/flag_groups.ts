@@ -41,6 +41,7 @@ const OF_NETWORKS: Headings = {
 
 const OF_RESTORES: Headings = {
   "New VM": "name host net remove-net allow-duplicate-name start",
+  "The new VM's hardware": "machine video cpu-model firmware no-secure-boot no-tpm",
   "In place": "pair restart",
   "Disks": "pool disk exclude live bandwidth",
 };
@@ -52,6 +53,29 @@ const OF_JOBS: Headings = {
   "Retention": "keep-last keep-daily keep-weekly keep-monthly keep-yearly",
   "Load": "bandwidth parallel max-hosts allow-stall no-allow-stall",
 };
+
+const OF_BACKUP_TARGETS: Headings = {
+  "Access": "password-file user key-file trust-file region as-of",
+  "Retention": "keep-last keep-daily keep-weekly keep-monthly keep-yearly timezone",
+  "Protection": "verify-days append-only no-append-only lock",
+};
+
+const OF_NOTIFICATIONS: Headings = {
+  "Mail": "to from url user no-user password file plaintext no-plaintext",
+  "What is sent": "severity only except remind summary heartbeat",
+};
+
+/** By the start of a command's path. One flag name can mean different things in different commands. */
+const HEADINGS: readonly (readonly [start: string, headings: Headings])[] = [
+  ["vm", OF_DEFINITIONS],
+  ["launch", OF_DEFINITIONS],
+  ["preset", OF_DEFINITIONS],
+  ["network", OF_NETWORKS],
+  ["backup restore", OF_RESTORES],
+  ["backup job", OF_JOBS],
+  ["backup target", OF_BACKUP_TARGETS],
+  ["notify", OF_NOTIFICATIONS],
+];
 
 export interface FlagGroup {
   /** Undefined for the flags that belong to no topic. */
@@ -71,8 +95,6 @@ export function flagGroupsOf({ path, flags = [] }: Command): readonly FlagGroup[
   return [...groups, rest].filter((group) => group.flags.length > 0);
 }
 
-function headingsFor([noun, verb]: readonly string[]): Headings {
-  if (noun === "network") return OF_NETWORKS;
-  if (noun === "backup") return verb === "restore" ? OF_RESTORES : OF_JOBS;
-  return OF_DEFINITIONS;
+function headingsFor(path: readonly string[]): Headings {
+  return HEADINGS.find(([start]) => `${path.join(" ")} `.startsWith(`${start} `))?.[1] ?? {};
 }

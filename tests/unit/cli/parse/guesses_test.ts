@@ -73,6 +73,17 @@ Deno.test("a long list of flags is shown under headings, with each flag once", (
   }
 });
 
+Deno.test("a flag's heading depends on its command", () => {
+  const headingOf = (name: string, flag: string) => {
+    const groups = CATALOGUE.all.filter(({ path }) => path.join(" ") === name).flatMap(flagGroupsOf);
+    return groups.find(({ flags }) => flags.some((one) => one.name === flag))?.heading;
+  };
+  assert.equal(headingOf("vm create", "user"), "cloud-init");
+  assert.equal(headingOf("notify update", "user"), "Mail");
+  assert.equal(headingOf("backup target add", "user"), "Access");
+  assert.equal(headingOf("backup target add", "timezone"), "Retention");
+});
+
 /** By a command that changes a selection: those that show, check or undo what it has done. */
 const COUNTERPARTS: Record<string, readonly string[]> = {
   "vm start": ["vm stop", "vm kill", "vm restart", "vm reset", "vm wait", "vm list"],
