@@ -30,7 +30,7 @@ export async function reachServer(
 /** @param message what mount.nfs has said. It stays as it is if it is none of the usual ones */
 export function explainRefusal(message: string, { server, directory }: NfsExport, client: string): string {
   // An NFSv4 server hides the exports that a client may not use, so the two causes look alike.
-  if (/No such file or directory|access denied|Operation not permitted/i.test(message)) {
+  if (/by server: No such file or directory|access denied by server|^Operation not permitted/.test(message)) {
     return `${server} does not export ${directory} to ${client}; check the directory, and allow that address ` +
       "in the share's NFS permissions";
   }

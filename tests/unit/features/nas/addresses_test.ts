@@ -93,3 +93,18 @@ Deno.test("a server without NFS 4 is recognised in the journal", () => {
     /turn on NFS 4\.1/,
   );
 });
+
+Deno.test("a failure of systemd is not blamed on the server's exports", () => {
+  const explain = (message: string) => explainRefusal(message, parsed("nas:/a"), "10.0.0.1");
+  const ofServer = [
+    "mounting nas:/a failed, reason given by server: No such file or directory",
+    "access denied by server while mounting nas:/a",
+    "Operation not permitted for nas:/a on /vms/ds/a",
+  ];
+  for (const message of ofServer) assert.match(explain(message), /does not export/);
+  const ofSystemd = [
+    "Failed to connect to bus: No such file or directory",
+    "Failed to start vms-ds-a.mount: Access denied",
+  ];
+  for (const message of ofSystemd) assert.equal(explain(message), message);
+});
