@@ -102,6 +102,7 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
     killRate,
     checksOnlyData,
     startsUefiOften,
+    isEarlierRelease: executable !== undefined,
     dryRuns: executable ? undefined : held.use(await DryRunProxy.start(cluster)),
     sites,
     history: [],

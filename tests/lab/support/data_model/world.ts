@@ -34,6 +34,7 @@ export interface Course {
   readonly killRate: number;
   readonly checksOnlyData: boolean;
   readonly startsUefiOften: boolean;
+  readonly isEarlierRelease: boolean;
   /** The commands so far, for the report of a failure. */
   readonly history: string[];
   /** Undefined in the walk of an older version, whose dry runs differ. */
