@@ -6,13 +6,15 @@ import { until } from "../../../../scripts/lab/until.ts";
 import { imagesOf, TwoSites } from "../../../lab/support/two_sites.ts";
 import { versionBefore } from "../../support/version_before.ts";
 import { atTerminal } from "../../../support/at_terminal.ts";
+import { selfExtractingExecutable } from "../../../support/self_extracting.ts";
 
 const MIB = 1 << 20;
 /** Less than the ten minutes after which any request is given up. */
 const PATIENCE_MS = 400_000;
 
 Deno.test("replication on real lines", async (t) => {
-  await using sites = await TwoSites.up(3);
+  // The compiled form may have a runtime before Deno 2.9.6, whose server keeps no connection after a POST.
+  await using sites = await TwoSites.up(3, { executable: await selfExtractingExecutable() });
   const a = sites.desk(1);
   const b = sites.desk(2);
   const uuids = new Map<string, string>();
@@ -52,7 +54,8 @@ Deno.test("replication on real lines", async (t) => {
   const forgetConnections = (): Promise<string> =>
     a.must(
       `ports=$(ss -Htn state established dst ${b.host.address}:8080 | awk '{ sub(/.*:/, "", $3); print $3 }')
-      test -n "$ports" && for port in $ports; do
+      test -n "$ports" || { ss -tan; exit 1; }
+      for port in $ports; do
         iptables -I OUTPUT -p tcp --sport $port -j DROP && iptables -I INPUT -p tcp --dport $port -j DROP
       done`,
     );
