@@ -5,6 +5,7 @@ import { EXTRA_IPS_MAX, NIC_GROUPS_MAX } from "../../lib/model/network.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { startNetworkAgent } from "../lab/support/network_agent.ts";
 import { TwoSites } from "../lab/support/two_sites.ts";
+import { pairVault } from "../lab/support/vault_sites.ts";
 
 interface Schema {
   readonly $ref?: string;
@@ -62,6 +63,7 @@ const LARGEST: Readonly<Record<string, object>> = {
     only: uuids(1_000, 1_000),
   },
   "/remotes/{name}": { select: { name: "all", selector: { name: "none" }, exclude: uuids(1_000) } },
+  "/vaults/{name}": { exclude: words(1_000, "vm", 255) },
   "/hosts/{uuid}/settings": { tags: words(64, "tag", 32) },
   "/notify/targets/{name}": {
     to: words(20, "ops", 64).map((user) => `${user}@example.org`),
@@ -83,6 +85,7 @@ const LARGEST: Readonly<Record<string, object>> = {
       scope: SCOPE,
     })),
   },
+  "/login/policy": { sso_second_factor: words(16, "amr", 200) },
   "/oidc/groups/{name}": { role: "operator", scope: SCOPE },
 };
 /** An overlay has no gateways. */
@@ -131,6 +134,7 @@ Deno.test("objects of the largest size are stored and enforced", async (t) => {
     url: "smtp://127.0.0.1",
     to: ["ops@example.org"],
   });
+  await pairVault(sites, { vault: 1, name: "b" });
   await daemon.json("PUT", "/networks/bridged", BRIDGED);
   for (const name of SCOPE.firewalls) await daemon.json("PUT", `/firewalls/${name}`, {});
   for (const [route, body] of Object.entries(LARGEST)) {
