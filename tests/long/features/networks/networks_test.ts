@@ -73,7 +73,7 @@ test("guests on a managed network, across two hosts", async (t) => {
   });
 
   await t.step("vm ssh goes by the VM's host", async () => {
-    for (const [cli, lastOption] of [[one, " %p"], [two, db.uuid]] as const) {
+    for (const [cli, lastOption] of [[one, " %p"], [two, `${db.uuid} -oConnectTimeout=15`]] as const) {
       await cli.must(`mkdir -p bin; printf '#!/bin/sh\\necho "$@"' >bin/ssh; chmod +x bin/ssh`);
       assert.ok(
         (await cli.must("PATH=$PWD/bin:$PATH virtx vm ssh db")).endsWith(`${lastOption} -- ${address}\n`),
