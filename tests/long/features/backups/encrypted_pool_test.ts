@@ -92,6 +92,7 @@ Deno.test("backups on gocryptfs work from two hosts, and leave nothing in plain"
     }
     await first.must("backup restore --name copy --host virt2 --live");
     const copy = await second.copy("copy", first.content);
+    await copy.untilRestored();
     await copy.check("after the restore");
     await copy.must("vm kill --yes");
     await copy.must("vm delete --storage --now --yes");
