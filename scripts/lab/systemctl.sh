@@ -29,7 +29,7 @@ done
 wants=/etc/systemd/system/multi-user.target.wants
 
 find_unit() {
-  for directory in /etc/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
+  for directory in /etc/systemd/system /run/systemd/system /usr/local/lib/systemd/system /usr/lib/systemd/system /lib/systemd/system; do
     case $unit in
       *.mount) file=$directory/$unit ;;
       *) file=$directory/$unit.service ;;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Scripts and data of earlier releases still work. If not, fix the product, never the recordings. */
 import assert from "node:assert/strict";
-import type { VmListItem } from "../../lib/model/api.gen.ts";
+import type { ClusterProblem, VmListItem } from "../../lib/model/api.gen.ts";
 import { COMPAT_VERSIONS } from "../../lib/model/compat.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
@@ -18,7 +18,14 @@ import { FIRST_RELEASE, isSince, RECORDINGS, recordings } from "../support/relea
 import { covers, deskOf, type Exchange, replay, SESSION_FLAGS } from "../support/releases/session.ts";
 import { SMALL } from "../support/releases/session_lines.ts";
 import { lostValues } from "../support/releases/shape.ts";
-import { CREATE, diskId, openState, type StoredState } from "../support/releases/stored_state.ts";
+import {
+  ADD_SPARE_BRIDGE,
+  CREATE,
+  diskId,
+  NAS_UNIT,
+  openState,
+  type StoredState,
+} from "../support/releases/stored_state.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { untilJoined } from "./support/leased_lab.ts";
@@ -249,6 +256,42 @@ async function opensFormatsOfSixth(
   });
 }
 
+/** The stored formats that 0.7.0 has added. */
+async function opensFormatsOfSeventh(
+  t: Deno.TestContext,
+  must: (line: string) => Promise<string>,
+): Promise<void> {
+  const problem = (code: string, name: string): Promise<ClusterProblem> =>
+    until(`the problem ${code} of ${name}`, async () => {
+      const items: ClusterProblem[] = JSON.parse(await must("virtx problem list -o json"));
+      return items.find((item) => item.code === code && item.subject.name === name);
+    }, 60_000);
+
+  await t.step("a NAS that virtxd has mounted is known as its own", async () => {
+    await must(`test -e ${NAS_UNIT} && virtx storage forget filer && test ! -e ${NAS_UNIT}`);
+  });
+
+  await t.step("a muted problem stays muted, and a crash stays listed", async () => {
+    assert.equal((await problem("vm_isolated", "infected")).muted?.note, "known");
+    await problem("vm_crashed", "crashed");
+  });
+
+  await t.step("a guest that a restart has left off is started", async () => {
+    await problem("guest_interrupted", "owed");
+    await must(`${ADD_SPARE_BRIDGE} && virtx vm wait owed --for running && virtx vm kill owed --yes`);
+  });
+
+  await t.step("a memory snapshot of a VM with a SATA disk resumes", async () => {
+    await must("virtx snapshot revert crashed live --yes && virtx vm wait crashed --for running");
+    await must("virtx vm kill crashed --yes");
+  });
+
+  await t.step("the backup of a deleted VM belongs to the team that it was handed to", async () => {
+    const heiress = "VIRTX_TOKEN=$(cat heiress.token) VIRTX_CA_CERT=/var/lib/virtxd/pki/trusted.pem virtx";
+    await must(`${heiress} backup restore given --server virt1 --yes && has given 0 40`);
+  });
+}
+
 const SESSIONS = recordings<readonly Exchange[]>("session.json");
 for (const [at, [release, session]] of SESSIONS.entries()) {
   const isFirst = release === FIRST_RELEASE;
@@ -339,6 +382,8 @@ for (const [release, state] of recordings<StoredState>("state.json")) {
         await must("virtx host uncordon virt1");
       });
     }
+
+    if (isSince(release, "0.7.0")) await opensFormatsOfSeventh(t, must);
 
     await t.step("tokens keep their scope, and a revoked one stays revoked", async () => {
       // The VMs are off, so a pause that is permitted gets 422.

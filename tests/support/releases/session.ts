@@ -16,11 +16,19 @@ import {
   FIRST_LINES,
   FOURTH_LINES,
   LATER_LINES,
+  SEVENTH_LINES,
   SIXTH_LINES,
   THIRD_LINES,
 } from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
-import { AT_B, FIFTH_SITE_LINES, HANDED_OVER, SITE_LINES, SIXTH_SITE_LINES } from "./site_lines.ts";
+import {
+  AT_B,
+  FIFTH_SITE_LINES,
+  HANDED_OVER,
+  SEVENTH_SITE_LINES,
+  SITE_LINES,
+  SIXTH_SITE_LINES,
+} from "./site_lines.ts";
 import { TEAM_LINES } from "./team_lines.ts";
 
 /** A shell line, with the exit code and the shape of the output that a release gave. */
@@ -78,6 +86,7 @@ export async function recordSession(release: string, executable: string): Promis
     ...isSince(release, "0.4.0") ? FOURTH_LINES : [],
     ...isSince(release, "0.5.0") ? FIFTH_LINES : [],
     ...isSince(release, "0.6.0") ? SIXTH_LINES : [],
+    ...isSince(release, "0.7.0") ? SEVENTH_LINES : [],
   ], previous(release, "session.json"));
 }
 
@@ -88,6 +97,7 @@ export async function recordSites(release: string, executable: string): Promise<
     ...SITE_LINES,
     ...isSince(release, "0.5.0") ? FIFTH_SITE_LINES : [],
     ...isSince(release, "0.6.0") ? SIXTH_SITE_LINES : [],
+    ...isSince(release, "0.7.0") ? SEVENTH_SITE_LINES : [],
   ];
   return await record(deskOf(sites), lines, previous(release, "sites.json"));
 }

@@ -369,3 +369,48 @@ virtx user delete ada -o json
 virtx team delete sales
 virtx team delete spare -o json
 `.trim().split("\n");
+
+/** Ada's second authenticator key. */
+const NEW_SEED = "RECORDED".repeat(4);
+
+/** Commands since 0.7.0. No NFS or mail server listens, so those calls only have exit codes. */
+export const SEVENTH_LINES: readonly string[] = `
+virtx vm create --name hr --host virt1 ${SMALL} --disk size=1MiB --net bridge=br0 -q
+virtx vm start hr --check -o json
+virtx vm delete hr --check -o json
+virtx vm update hr --deletion-protection yes -q && virtx vm delete hr --dry-run -o json
+virtx vm delete hr --check
+virtx snapshot create hr payday -q && virtx vm clone hr past --snapshot payday -o json
+virtx snapshot files hr nothing
+virtx vm backup past --incremental -q && virtx vm backup past --incremental -o json
+virtx backup untrack past -o json
+virtx backup restore past --name older --host virt1 --machine pc --video vga --cpu-model maximum --firmware bios --no-secure-boot --no-tpm -o json
+virtx backup job update named --test-days 30 -o json
+virtx vm delete older --storage --yes -q && virtx trash empty --pool /vms --yes -o json
+virtx storage add 127.0.0.1:/export --host virt1
+virtx vm isolate hr -q
+virtx problem list -o template={code} | grep -x vm_isolated
+virtx problem mute vm_isolated:hr --for 7d --note known -o json
+virtx problem unmute vm_isolated -o json
+virtx notify add mail smtp://127.0.0.1:9 --to ops@example.org --only ha_restart --remind 2d --summary off -o json
+virtx notify update mail --url smtp://127.0.0.1:7 --plaintext --no-user --no-trust -o json
+virtx notify test mail --summary
+virtx notify add pulse https://127.0.0.1:9/ping --heartbeat 1h -o json
+virtx notify get pulse -o json
+virtx user invite ada --role admin &> ada.invited && ${ENROL} > /dev/null && ${logIn(recoveryCode(1))} -q
+${ADA} token create hers --role viewer -q > /dev/null
+echo ${PASSWORD} | ${ADA} user recovery-codes --passcode ${recoveryCode(2)} -o json | tee ada.codes
+echo ${NEW_SEED} > ada.seed && printf '${PASSWORD}\\n${NEW_SEED}\\n' | ${ADA} user authenticator --passcode $(grep -A1 recovery_codes ada.codes | tail -1 | cut -d'"' -f2) --new-passcode ${
+  passcode(1)
+} -o json
+virtx user logout ada -o json
+virtx user logout --all -o json
+virtx user disable ada -o json
+virtx user get ada -o json
+virtxd uninstall --downgrade 0.6.0 --dry-run
+virtx user enable ada -o json
+virtx user reset ada --keep-second-factor -o json
+virtx user policy --reauthentication yes --strict-codes yes --sso-second-factor mfa -o json
+virtx user delete ada --dry-run -o json
+virtx user delete ada --revoke -o json
+`.trim().split("\n");

@@ -104,3 +104,15 @@ virtx storage get safe -o json
 virtx vm update books --disk size=1MiB,pool=safe
 virtx storage add safe --no-backups-only -o json
 `.trim().split("\n");
+
+/** Since 0.7.0. */
+export const SEVENTH_SITE_LINES: readonly string[] = `
+virtx remote update a --trash 0 -q ${AT_B}
+virtx vm create --name mover ${SMALL} --disk size=1MiB --net bridge=br0 -q
+virtx vm switchover mover --to b --net br0=bridge:br0 --check -o json
+virtx vm switchover mover --to b --net br0=bridge:br0 --no-replica --yes -o json
+virtx vault invite attic > ${HANDED_OVER}
+virtx vault add hamburg ${VAULT_INVITATION} --every none --test none --selector env=prod -o json ${AT_B}
+virtx vault update hamburg --selector all --exclude books -o json ${AT_B}
+virtx vault get hamburg -o json ${AT_B}
+`.trim().split("\n");

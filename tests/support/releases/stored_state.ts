@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { SYSTEMCTL } from "../../../scripts/lab/bare_install.ts";
 import { skewedClock } from "../../../scripts/lab/faults/clock.ts";
 import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
+import { startLabNas } from "../../lab/support/lab_nas.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { IMAGES, OldHost, POOL } from "../../lab/support/old_host.ts";
@@ -157,6 +159,32 @@ virtx vault add munich ${VAULT_INVITATION} ${ON_REQUEST} && virtx vault pull mun
 virtx user policy --second-factor yes && virtx host cordon virt1 --reason retired
 `.trim().split("\n");
 
+export const ADD_SPARE_BRIDGE = "ip link add spare type bridge && ip link set spare up";
+export const NAS_UNIT = "/etc/systemd/system/vms-ds-filer.mount";
+
+/** Since 0.7.0. "owed" cannot start again without its bridge, and nothing listens for the NAS. */
+const SEVENTH_SETUP: readonly string[] = `
+virtx host uncordon virt1
+virtx user invite eve > /dev/null && virtx user disable eve
+virtx user policy --reauthentication yes --sso-second-factor mfa
+virtx notify update ops --remind 2d --summary on && virtx notify add pulse https://127.0.0.1:9/ping --heartbeat 1h
+virtx problem mute vm_isolated:infected --for 7d --note known
+virtx backup job update night --test-days 30 && virtx vault update berlin --exclude retired
+virtx team create lab --private && virtx token create heiress --role operator --team lab -q > heiress.token
+${CREATE} given && put given 0 40 && virtx vm backup given && virtx vm hand-over given --team lab --yes
+virtx vm delete given --storage --now --yes
+${CREATE} crashed --genid auto --disk size=1MiB,bus=sata --start && virtx snapshot create crashed live --memory
+kill -KILL $(cat /run/libvirt/qemu/$(virtx vm get crashed -o template={uuid}).pid)
+until virtx problem list -o template={code} | grep -x vm_crashed; do sleep 1; done
+${ADD_SPARE_BRIDGE} && ${CREATE} owed --net bridge=spare --start && virtx vm restart owed --no-wait
+until grep restart /var/lib/virtxd/*owed.json; do sleep 1; done
+ip link del spare && virsh destroy $(virtx vm get owed -o template={uuid})
+until virtx problem list -o template={code} | grep -x guest_interrupted; do sleep 1; done
+mount --bind ${SYSTEMCTL} /usr/bin/systemctl # where the daemon looks for it
+virtx storage add $NAS:/filer --backups-only && sed -i 's/^What=.*:/What=127.0.0.1:/' ${NAS_UNIT}
+virtx host cordon virt1 --reason retired
+`.trim().split("\n");
+
 const LISTINGS: readonly string[] = [
   ...["layered", "saved", "guarded", "seeded"].map((vm) => `virtx vm export ${vm} --format json`),
   ...["backup", "trash", "token", "secret", "image", "preset", "operation"].map((noun) =>
@@ -194,6 +222,12 @@ const SIXTH_LISTINGS: readonly string[] = [
   "virtx replica get discarded -o json",
 ];
 
+const SEVENTH_LISTINGS: readonly string[] = [
+  "virtx vm export crashed --format json",
+  "virtx snapshot list crashed -o json",
+  "virtx backup job get night -o json",
+];
+
 /** Fields with prose or its parts, or with what the file system has allocated. */
 const UNSTABLE = /^(why|reason|warnings|error|doubt|alert|\w+_fields|physical|used|space)$/;
 
@@ -213,8 +247,9 @@ export async function recordState(
 ): Promise<StoredState> {
   const isSinceFifth = isSince(release, "0.5.0");
   const isSinceSixth = isSince(release, "0.6.0");
+  const isSinceSeventh = isSince(release, "0.7.0");
   // 0.6.0 made an increment of a stopped VM without being asked.
-  const incremental = isSince(release, "0.7.0") ? "--incremental" : "";
+  const incremental = isSinceSeventh ? "--incremental" : "";
   await using lab = await TestLab.up({ hosts: 2, sites: 2, bare: true, sanlock: true });
   const initialised = async (n: number): Promise<CliHost> => {
     await lab.host(n).install(executable, "/usr/local/bin/virtxd");
@@ -230,16 +265,28 @@ export async function recordState(
   );
   if (isSinceFifth) await new OldHost(host).define("adopted", "adopted.img");
   const sites = deskOf({ desk: (n) => n === 1 ? desk : remote });
-  for (const line of [...SETUP, ...isSinceFifth ? FIFTH_SETUP : [], ...isSinceSixth ? SIXTH_SETUP : []]) {
-    const { code, stdout, stderr } = await sites.sh(PATTERNS + line.replace("$INCREMENTAL", incremental));
+  using nas = isSinceSeventh ? await startLabNas([host], ["/filer"]) : undefined;
+  const variables = `INCREMENTAL=${incremental} NAS=${nas?.address ?? ""}`;
+  const setup = [
+    ...SETUP,
+    ...isSinceFifth ? FIFTH_SETUP : [],
+    ...isSinceSixth ? SIXTH_SETUP : [],
+    ...isSinceSeventh ? SEVENTH_SETUP : [],
+  ];
+  for (const line of setup) {
+    const { code, stdout, stderr } = await sites.sh(variables + PATTERNS + line);
     if (code !== 0) throw new Error(`${line}: exit code ${code}\n${stderr}${stdout}`);
   }
   await desk.must("virtx remote update b --address 127.0.0.1:9");
   await desk.shows("virtx ha status", /guarded.*stopped/);
   const listings: Record<string, unknown> = {};
-  for (
-    const line of [...LISTINGS, ...isSinceFifth ? FIFTH_LISTINGS : [], ...isSinceSixth ? SIXTH_LISTINGS : []]
-  ) {
+  const listed = [
+    ...LISTINGS,
+    ...isSinceFifth ? FIFTH_LISTINGS : [],
+    ...isSinceSixth ? SIXTH_LISTINGS : [],
+    ...isSinceSeventh ? SEVENTH_LISTINGS : [],
+  ];
+  for (const line of listed) {
     listings[line] = JSON.parse(
       await desk.must(line),
       (key, value) => UNSTABLE.test(key) ? undefined : value,
@@ -250,6 +297,7 @@ export async function recordState(
   );
   if (isSinceFifth) await desk.must(`umount ${POOL}`);
   if (isSinceSixth) await desk.must(`umount ${BACKUP_POOL}`);
+  if (isSinceSeventh) await desk.must("umount /vms/ds/filer");
   const files = [FILES, isSinceFifth ? FIFTH_FILES : "", isSinceSixth ? SIXTH_FILES : ""].join(" ");
   // The record of the machine is left out, as when a host moves to other hardware.
   await desk.must(`cd / && tar -czf /tmp/state --sparse --exclude machines ${files}`);
