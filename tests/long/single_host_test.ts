@@ -45,7 +45,10 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
 
   await t.step("without KVM, install warns, and VMs are shown as emulated", async () => {
     await one.must(`echo 'image-mirror = "http://127.0.0.1:1"' >${SETTINGS}
-      test ! -e /dev/kvm || { mount --bind /dev/null /dev/kvm; systemctl restart libvirtd; }`);
+      test -e /dev/kvm || exit 0
+      # libvirt counts on KVM for as long as it may write to that file.
+      touch /run/no-kvm && mount --bind -o ro /run/no-kvm /dev/kvm
+      systemctl restart libvirtd`);
     assert.match(await one.must("virtxd install 2>&1"), /has no KVM.*\n +-> (enable virt|modprobe)/);
     await one.must(`virtx vm create --name web1 ${SMALL}`);
     assert.match(await one.must("virtx vm get web1"), /^Emulated:? +yes/m);
