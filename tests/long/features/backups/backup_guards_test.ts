@@ -31,8 +31,9 @@ Deno.test("a running guest's backup never decrypts a disk, fills its pool or sto
     await desk.must(`set -e
       echo "<secret><uuid>${SECRET}</uuid></secret>" > secret.xml
       virsh secret-define secret.xml; printf hush > key; virsh secret-set-value ${SECRET} --plain --file key
+      # QEMU gives up if its trial of the hash takes less than a clock tick, as SHA-256 can.
       qemu-img create -f qcow2 --object secret,id=key,file=key \\
-        -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10 ${DISK} 2M
+        -o encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10,encrypt.hash-alg=sha512 ${DISK} 2M
       echo "<disk type='file'><driver name='qemu' type='qcow2'/><target dev='vdb' bus='virtio'/>
         <source file='${DISK}'><encryption format='luks'><secret type='passphrase' uuid='${SECRET}'/>
         </encryption></source></disk>" > disk.xml
