@@ -166,7 +166,7 @@ export class LabHost implements ServiceHost {
     const target = await this.path(path);
     await Deno.mkdir(target.slice(0, target.lastIndexOf("/")), { recursive: true });
     // A compiled executable cannot be overwritten while it runs, but it can be replaced.
-    const copy = `${target}.new`;
+    const copy = `${target}.${crypto.randomUUID()}`;
     await Deno.copyFile(file, copy);
     await Deno.rename(copy, target);
   }
