@@ -76,7 +76,7 @@ export interface WalkOptions {
   readonly killRate: number;
   /** Adds a second cluster, and the actions of replication. */
   readonly hasRemote?: boolean;
-  /** Another version than the one that was built. */
+  /** A release before 0.7.0, instead of the built version. It gets no dry runs and no `--incremental`. */
   readonly executable?: string;
 }
 
