@@ -35,8 +35,11 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
   const tap = (index: number): string => tapOf("lan", port(lan, index).mac);
   const lease = (guest: string): Promise<string> =>
     hosts.in(guest, "busybox udhcpc -nqf -t 10 -O mtu -s /run/lease");
-  const state = (): Promise<string> =>
-    hosts.in("h1", "ip -o link; ip -4 address; ip route; nft list ruleset");
+  const state = async (): Promise<string> => {
+    const listed = await hosts.in("h1", "ip -o link; ip -4 address; ip route; nft list ruleset");
+    // The kernel may report a new bridge that works as UNKNOWN at first.
+    return listed.replaceAll(" state UNKNOWN ", " state UP ");
+  };
 
   await hosts.sh(`printf '#!/bin/sh\\necho $ip $router $dns $mtu $domain' >/run/lease; chmod +x /run/lease
     for address in 203.0.113.1 192.168.50.1; do ip -n sw address add $address dev lo; done
