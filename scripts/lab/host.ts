@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type CommandOptions, type CommandOutput, must, run } from "../command.ts";
 import { installEmulator, keepCapabilities } from "./emulator.ts";
+import { countGuests } from "./guest_count.ts";
 import { connectHost } from "./network.ts";
-import { QEMU_PROCESS, VM_DAEMON } from "./packaging.ts";
+import { VM_DAEMON } from "./packaging.ts";
 import { type Namespace, Realm } from "./realm.ts";
 import { buildRoot, enterRoot, HOST_PATH } from "./rootfs.ts";
 import { configureSanlock, startSanlock } from "./sanlock.ts";
@@ -204,20 +205,6 @@ export class LabHost implements ServiceHost {
     await Deno.mkdir(this.directory, { recursive: true });
     return await Realm.start(this.#key, namespaces);
   }
-}
-
-/** Counts the QEMU processes in a proc(5) file system. */
-async function countGuests(proc: string): Promise<number> {
-  let guests = 0;
-  for await (const entry of Deno.readDir(proc)) {
-    if (!/^\d+$/.test(entry.name)) continue;
-    const name = await Deno.readTextFile(`${proc}/${entry.name}/comm`).catch(() => ""); // it may just have ended
-    if (!QEMU_PROCESS.test(name)) continue;
-    // virtxd asks a QEMU without a machine for its devices.
-    const command = await Deno.readTextFile(`${proc}/${entry.name}/cmdline`).catch(() => "");
-    if (!command.includes("\0none,accel=")) guests++;
-  }
-  return guests;
 }
 
 /**
