@@ -10,7 +10,8 @@ import { busyCause } from "../../vm/queue/errors.ts";
 export const RETRY_MS = 900_000;
 
 /**
- * - `busy`: it met other work, or was interrupted by it. It stays due, and is only a problem once it is late.
+ * - `busy`: it met other work, was interrupted by it, or has lost its VM to it. It stays due, and is only a
+ *   problem once it is late.
  * - `cancelled`: a user cancelled it. That is no problem either, but it must not come back at once.
  * - `failed`: something is wrong, and is reported until an attempt succeeds.
  */
@@ -35,9 +36,14 @@ export class CancelledByUser extends VirtxError {
   }
 }
 
+/** Schedules learn only at their next pass that a VM has migrated away or was deleted. */
+export function isVmGone(error: unknown): boolean {
+  return error instanceof VirtxError && error.code === "no_such_vm";
+}
+
 export function setbackOf(error: unknown): Setback {
   if (error instanceof CancelledByUser) return "cancelled";
-  return isCollision(error) || busyCause(error) ? "busy" : "failed";
+  return isCollision(error) || busyCause(error) || isVmGone(error) ? "busy" : "failed";
 }
 
 /**

@@ -8,7 +8,7 @@ import type { OperationObject } from "../../model/operation.ts";
 import type { OperationControl } from "../../vm/operations/operation_handle.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import { busyCause } from "../../vm/queue/errors.ts";
-import { CancelledByUser } from "./retries.ts";
+import { CancelledByUser, isVmGone } from "./retries.ts";
 
 /** The operations that need their VM to stay in its run state, and on its host. */
 const ON_VM: readonly string[] = ["VmBackup", "SnapshotCreate", "SnapshotDelete"];
@@ -46,7 +46,8 @@ export function scheduledOperations(
         if (!(error instanceof VirtxError)) throw error;
         if (error.kind === "cancelled" && control.signal.aborted) throw new CancelledByUser(error);
         const isRefusal = ["conflict", "refused", "not_found"].includes(error.kind);
-        if (busyCause(error) || isRefusal && ON_VM.includes(op) && await hasChanged(vm, before)) {
+        const hasCollided = busyCause(error) !== undefined || isVmGone(error);
+        if (hasCollided || isRefusal && ON_VM.includes(op) && await hasChanged(vm, before)) {
           throw new VirtxError("cancelled", error.detail, { cause: error });
         }
         throw error;

@@ -27,6 +27,7 @@ Deno.test("a scheduled operation is only recorded as failed if it has met no oth
     ["VmBackup", "shutting_down", Runstate.running, "busy", "cancelled"],
     ["SnapshotDelete", "wrong_state", Runstate.migrating, "busy", "cancelled"],
     ["VmBackup", "no_such_vm", undefined, "busy", "cancelled"],
+    ["BackupFold", "no_such_vm", undefined, "busy", "cancelled"],
     ["VmBackup", "refused", Runstate.poweroff, "busy", "cancelled"],
     ["VmBackup", "wrong_state", Runstate.running, "failed", "failed"],
     ["VmBackup", "no_space", Runstate.paused, "failed", "failed"],

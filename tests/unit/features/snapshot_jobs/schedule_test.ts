@@ -208,3 +208,21 @@ Deno.test("a snapshot job prunes after a failure, and takes the snapshot that ha
   };
   assert.deepEqual(await Array.fromAsync([7, 7, 7, 7, 2], run), [[1, 0], [2, 0], [3, 0], [3, 1], [2, 0]]);
 });
+
+Deno.test("a snapshot job does not fail for a VM that has just left its host", async () => {
+  await using host = await VmHost.start();
+  const health = new Health();
+  const schedule = new SnapshotSchedule({
+    snapshots: await host.vms.disks.snapshots(),
+    definitionOf: (vm) => host.host.hypervisor.definition(vm),
+    queue: host.vms.primitives.queue,
+    track: () => assert.fail("there is no VM to take a snapshot of"),
+    clock: Date.now,
+    log: silentLogger,
+    health,
+  });
+  const job = { ...JOB_DEFAULTS, name: "hourly", id: "1", selector: {}, only: [], since: 0, requested: 0 };
+  const hourly = { ...job, schedule: "0 * * * *", keep: { last: 2 } };
+  await schedule.runDue([{ vm: crypto.randomUUID(), job: hourly }]);
+  assert.deepEqual(health.conditions, []);
+});

@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../../../diagnostics/defect.ts";
 import type { Fault } from "../../../../diagnostics/health.ts";
-import { errorDetail, VirtxError } from "../../../../model/error.ts";
+import { errorDetail } from "../../../../model/error.ts";
 import { vmsOfJob } from "../../../../scheduler/jobs/coverage.ts";
+import { setbackOf } from "../../../../scheduler/jobs/retries.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { byName } from "../../../../std/by_name.ts";
 import type { Remote, Selection } from "../../schema/objects.ts";
@@ -90,7 +91,7 @@ export class Selections {
       try {
         await this.#enrol(vm, remote);
       } catch (error) {
-        if (error instanceof VirtxError && error.code === "vm_busy") continue;
+        if (setbackOf(error) === "busy") continue;
         const reason = msg`"${mention.vm(name, vm)}" matches a selector of remote "${remote}", but: ${
           errorDetail(error)
         }`;

@@ -155,3 +155,24 @@ Deno.test("a long verification holds up no drill, and is a problem after a day",
   await pass;
   assert.equal(await after(0), "");
 });
+
+Deno.test("a backup job does not fail for a VM that leaves its host just before its turn", async () => {
+  await using site = await jobSite();
+  const { hypervisor } = site.host.host;
+  const vm = await site.create("web");
+  await site.setJob("all");
+  site.pass(14);
+  await site.backupService.backUp(track);
+  await site.write("web");
+  site.pass(24);
+  {
+    const isActive = hypervisor.isActive.bind(hypervisor);
+    using _gone = replaced(hypervisor, "isActive", () => isActive(crypto.randomUUID()));
+    await site.backupService.backUp(track);
+  }
+  assert.deepEqual([await site.list(vm), site.problems()], ["02 all", ""]);
+  // The run is still due, in case the VM is here after all.
+  site.pass(MINUTE);
+  await site.backupService.backUp(track);
+  assert.equal(await site.list(vm), "02 all, 03 all");
+});
