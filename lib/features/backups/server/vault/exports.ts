@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Buffer } from "node:buffer";
-import { VirtxError } from "../../../../model/error.ts";
+import { isAway, VirtxError } from "../../../../model/error.ts";
 import { msg, safe } from "../../../../model/message.ts";
 import { STATE_FILES } from "../../../../model/storage/backup.ts";
 import { inOrder, timeOf } from "../../../../model/storage/backup_order.ts";
 import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames.ts";
 import { endOf, isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
-import { isConflict } from "../../../../storage/backups/damage.ts";
 import { diskFile, foldedFile } from "../../../../storage/backups/layout.ts";
 import type { SourceBackup } from "../../model/vault.ts";
 import {
@@ -102,14 +101,14 @@ export class BackupExports implements SourceReader {
   }
 
   /**
-   * A vault takes no hold, so retention may fold or delete what it reads, which looks like damage at first. A
-   * second attempt finds the new files, or that the backup is gone.
+   * A vault takes no hold, so retention may fold or delete what it reads, which looks like damage or a missing
+   * file at first. A second attempt finds the new files, or that the backup is gone.
    */
   async #using<T>(vm: string, key: SourceBackup, use: (backup: StoredBackup) => Promise<T>): Promise<T> {
     try {
       return await use(await this.#find(vm, key));
     } catch (error) {
-      if (!isConflict(error)) throw error;
+      if (isAway(error)) throw error;
       return await use(await this.#find(vm, key));
     }
   }

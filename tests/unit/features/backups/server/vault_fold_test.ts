@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { Qcow2Reader } from "../../../../../lib/storage/qcow2_reader.ts";
+import { replaced } from "../../../../support/cli_in_process.ts";
 import { DAY_MS, range, vaultSite } from "./vault_site.ts";
 
 type Site = Awaited<ReturnType<typeof vaultSite>>;
@@ -48,6 +50,31 @@ Deno.test("a pull does not fail if the source folds the backup that it reads int
       await site.foldAtSource();
     });
     assert.ok(hasFolded);
+    assert.equal((await site.pull()).pulled, 1);
+  }
+  assert.equal(await site.problems(), "");
+  await site.requireExact();
+});
+
+Deno.test("a pull does not fail if a fold deletes a file after the source has found the chain", async () => {
+  await using site = await vaultSite();
+  await site.backUp({ written: range(0, 40) });
+  await site.pull();
+  const { open } = Qcow2Reader;
+  for (const nth of [1, 2, 3]) {
+    site.pass(DAY_MS);
+    await site.backUp({ written: [nth] });
+    let opened = 0;
+    using _folding = replaced(Qcow2Reader, "open", async (files, ...rest) => {
+      if (files === site.sourceTree.files && ++opened === nth) {
+        site.pass(DAY_MS);
+        await site.backUp({ written: [nth + 1] });
+        await site.foldAtSource();
+      }
+      return await open.call(Qcow2Reader, files, ...rest);
+    });
+    await site.pull();
+    assert.ok(opened >= nth);
     assert.equal((await site.pull()).pulled, 1);
   }
   assert.equal(await site.problems(), "");
