@@ -101,8 +101,8 @@ export class BackupExports implements SourceReader {
   }
 
   /**
-   * A vault takes no hold, so retention may fold or delete what it reads, which looks like damage or a missing
-   * file at first. A second attempt finds the new files, or that the backup is gone.
+   * A vault takes no hold, so retention may fold or delete what it reads, which looks like damage or a
+   * missing file at first. A second attempt finds the new files, or that the backup is gone.
    */
   async #using<T>(vm: string, key: SourceBackup, use: (backup: StoredBackup) => Promise<T>): Promise<T> {
     try {
