@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { VirtxError } from "../../../../../lib/model/error.ts";
 import { Freezes } from "../../../../../lib/vm/guest/freezes.ts";
+import { replaced } from "../../../../support/cli_in_process.ts";
 import { jobSite } from "./job_site.ts";
 import { BACKUP, MIB } from "./stopped_site.ts";
 
@@ -19,15 +20,10 @@ Deno.test("a backup's bandwidth limit is in force before its guest can write aga
     calls.push(`limit to ${bytesPerSecond / MIB} MiB/s`);
     return Promise.resolve(true);
   };
-  const { whileFrozen } = Freezes.prototype;
-  Freezes.prototype.whileFrozen = async (_vm, task) => {
+  using _thawed = replaced(Freezes.prototype, "whileFrozen", async (_vm, task) => {
     await task();
     throw new VirtxError("refused", "the guest was thawed");
-  };
-  try {
-    await assert.rejects(site.backups.take(vm, { ...BACKUP, bandwidthMiB: 5 }), /the guest was thawed/);
-  } finally {
-    Freezes.prototype.whileFrozen = whileFrozen;
-  }
+  });
+  await assert.rejects(site.backups.take(vm, { ...BACKUP, bandwidthMiB: 5 }), /the guest was thawed/);
   assert.deepEqual(calls, ["begin", "limit to 5 MiB/s"]);
 });
