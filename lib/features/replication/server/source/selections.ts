@@ -4,6 +4,7 @@ import type { Fault } from "../../../../diagnostics/health.ts";
 import { errorDetail } from "../../../../model/error.ts";
 import { vmsOfJob } from "../../../../scheduler/jobs/coverage.ts";
 import { setbackOf } from "../../../../scheduler/jobs/retries.ts";
+import { isLate } from "../../../../scheduler/jobs/timing.ts";
 import { inBackground } from "../../../../std/background.ts";
 import { byName } from "../../../../std/by_name.ts";
 import type { Remote, Selection } from "../../schema/objects.ts";
@@ -32,6 +33,8 @@ export class Selections {
   readonly #senders: Senders;
   /** By VM. The time is on the monotonic clock. */
   readonly #failures = new Map<string, { readonly at: number; readonly fault: Fault }>();
+  /** By VM, when other work first stood in the way of its enrolment. */
+  readonly #busySince = new Map<string, number>();
   #isEnrolling = false;
 
   constructor(site: Site, remotes: Remotes, senders: Senders) {
@@ -52,6 +55,7 @@ export class Selections {
     const replicated = matches.size > 0 ? replications.cached : undefined;
     const isMissing = (vm: string): boolean => matches.has(vm) && !replicated?.has(vm);
     for (const vm of this.#failures.keys()) if (!isMissing(vm)) this.#failures.delete(vm);
+    for (const vm of this.#busySince.keys()) if (!isMissing(vm)) this.#busySince.delete(vm);
     const due = [...matches].filter(([vm]) =>
       isMissing(vm) && performance.now() - (this.#failures.get(vm)?.at ?? -Infinity) >= RETRY_MS
     );
@@ -91,7 +95,7 @@ export class Selections {
       try {
         await this.#enrol(vm, remote);
       } catch (error) {
-        if (setbackOf(error) === "busy") continue;
+        if (setbackOf(error) === "busy" && !this.#hasWaitedTooLong(vm)) continue;
         const reason = msg`"${mention.vm(name, vm)}" matches a selector of remote "${remote}", but: ${
           errorDetail(error)
         }`;
@@ -103,6 +107,15 @@ export class Selections {
         this.#failures.set(vm, { at: performance.now(), fault });
       }
     }
+  }
+
+  /** A collision is no failure, but a VM that it keeps without a replica for long is a problem. */
+  #hasWaitedTooLong(vm: string): boolean {
+    const now = performance.now();
+    const since = this.#busySince.get(vm) ?? now;
+    this.#busySince.set(vm, since);
+    // Enrolment is due at every pass, so the next one has always come.
+    return isLate(now - since, () => true);
   }
 
   /** The cache may be behind. The record is read first: it is only removed after the VM was excluded. */
