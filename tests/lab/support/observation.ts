@@ -130,7 +130,8 @@ async function readGuests(host: LabHost): Promise<string[]> {
   for await (const { name } of Deno.readDir(proc)) {
     if (!/^\d+$/.test(name)) continue;
     const argv = (await Deno.readTextFile(`${proc}/${name}/cmdline`).catch(() => "")).split("\0");
-    const uuid = argv[argv.indexOf("-uuid") + 1];
+    // libvirt's probe of QEMU has no UUID, and is no guest.
+    const uuid = argv.includes("-uuid") ? argv[argv.indexOf("-uuid") + 1] : undefined;
     if (QEMU_PROCESS.test(argv[0] ?? "") && uuid !== undefined) guests.push(uuid);
   }
   return guests;
