@@ -45,7 +45,10 @@ export class BackupChains {
     this.#o = options;
   }
 
-  /** Backups as the API shows them. Bases that are not among them are read, and expired ones left out. */
+  /**
+   * Backups as the API shows them. Bases that are not among them are read. Expired backups are left out, and
+   * so are those that only lack files because they were deleted since they were read.
+   */
   async describe(backups: readonly StoredBackup[], signal?: AbortSignal): Promise<readonly Backup[]> {
     const known = new Map<string, StoredBackup | Promise<StoredBackup | undefined>>(
       backups.map((backup) => [directoryOf(backup), backup]),
@@ -62,7 +65,7 @@ export class BackupChains {
     };
     const lengths = new Map<string, Promise<number | undefined>>();
     const listed = backups.filter(({ isExpired }) => !isExpired);
-    return await mapConcurrently(PARALLEL_READS, listed, async (backup): Promise<Backup> => {
+    const described = await mapConcurrently(PARALLEL_READS, listed, async (backup): Promise<Backup[]> => {
       const { vm, name, pool, manifest: { taken, consistency, job, charged, vmdef, disks } } = backup;
       const scheduled = backup.manifest.scheduled || job !== undefined;
       let flaw = "", checksums = backup.manifest.checksums !== undefined;
@@ -81,6 +84,7 @@ export class BackupChains {
           flaw = error.message;
         }
       }
+      if (flaw !== "" && !await this.#isListed(backup)) return [];
       const def = storedVmdef(
         vmdef ?? backups.findLast((one) => one.vm === vm && one.manifest.vmdef)?.manifest.vmdef ??
           (await latestOnce(backup))?.manifest.vmdef,
@@ -94,7 +98,7 @@ export class BackupChains {
       const note = new TextDecoder().decode(await this.#readMarker(backup, NOTE, 4 * BACKUP_NOTE_MAX));
       const { omittedFiles } = backup.manifest;
       const lacksDisks = vmdef !== undefined && judgeBackup({ vmdef: def, disks }).omitted.length > 0;
-      return {
+      return [{
         vm,
         name,
         pool,
@@ -110,8 +114,15 @@ export class BackupChains {
         ...note && { description: note },
         ...(lacksDisks || omittedFiles) && { partial: true },
         ...omittedFiles && { omitted_files: omittedFiles },
-      };
+      }];
     }, signal);
+    return described.flat();
+  }
+
+  /** A delete or a prune on any host unlists a backup before it removes any file that the backup needs. */
+  async #isListed(place: BackupPlace): Promise<boolean> {
+    const current = await this.#o.catalog.read(place);
+    return current !== undefined && !current.isExpired;
   }
 
   /** UTC milliseconds. 0 if it was never verified. */

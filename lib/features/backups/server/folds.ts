@@ -169,8 +169,9 @@ export class BackupFolds {
   }
 
   async #whyUntrusted({ into, bases }: Fold): Promise<string | undefined> {
-    const [{ flaw = "", doubt = "" } = {}] = await this.#o.store.describe([into]);
-    return flaw || doubt || [into, ...bases].map(whyUnfoldable).find((why) => why);
+    const [shown] = await this.#o.store.describe([into]);
+    if (shown === undefined && !into.isExpired) return `backup ${into.name} was deleted`;
+    return shown?.flaw || shown?.doubt || [into, ...bases].map(whyUnfoldable).find((why) => why);
   }
 
   async #graph(vm: string, pool: string): Promise<BackupGraph> {

@@ -326,8 +326,8 @@ export class BackupSchedule {
     const { store } = this.#o, job = jobOf(plan)?.name;
     const stored = await store.list(plan.vm, [plan.rule.pool]), all = await store.describe(stored);
     const own = stored.filter(({ manifest }) => job ? manifest.job === job : manifest.scheduled);
-    const damaged = new Set(all.filter(({ flaw }) => flaw !== "").map(({ name }) => name));
-    return { all, own, sound: own.filter(({ name }) => !damaged.has(name)) };
+    const intact = new Set(all.filter(({ flaw }) => flaw === "").map(({ name }) => name));
+    return { all, own, sound: own.filter(({ name }) => intact.has(name)) };
   }
 
   async #backUp(plan: PlanState, track: Track): Promise<void> {

@@ -115,7 +115,7 @@ export class BackupExports implements SourceReader {
 
   async #describe(backup: StoredBackup): Promise<Description> {
     const [shown] = await this.#o.store.describe([backup]);
-    if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${backup.name} has expired`);
+    if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${backup.name} is gone`);
     if (shown.flaw !== "") throw new VirtxError("conflict", shown.flaw);
     const { taken, consistency, vmdef, associations, disks, checksums, omittedFiles } = backup.manifest;
     const files = STATE_FILES.filter((file) => checksums ? checksums[file] : backup.files?.includes(file));

@@ -12,7 +12,7 @@ import {
 } from "../../../../model/storage/backup_verdict.ts";
 import type { Pulled } from "../../../../storage/backups/backup_manifest.ts";
 import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
-import { ACCEPTED, anomalyOf } from "../../../../storage/backups/layout.ts";
+import { ACCEPTED, anomalyOf, directoryOf } from "../../../../storage/backups/layout.ts";
 import { overdueAt, PAUSE_MAX_S } from "../../model/vault.ts";
 import { lastGoodCopies, openAnomaly, type VaultBackup } from "../../model/vault_guard.ts";
 import { droppedBackups } from "../../model/vault_retention.ts";
@@ -70,9 +70,9 @@ export class Holding {
     const inPools = await Promise.all(store.pools.map((pool) => store.listWithExpired(vm, pool)));
     const own = inPools.flat().filter(({ manifest }) => manifest.pulled?.source === source.id);
     const listed = inOrder(own.filter(({ isExpired }) => !isExpired), ({ manifest }) => manifest.follows);
-    const described = await store.describe(listed);
-    const backups = listed.flatMap((stored, index) => {
-      const shown = described[index];
+    const described = new Map((await store.describe(listed)).map((shown) => [directoryOf(shown), shown]));
+    const backups = listed.flatMap((stored) => {
+      const shown = described.get(directoryOf(stored));
       const { pulled } = stored.manifest;
       return shown && pulled ? heldBackup(stored, shown, pulled) : [];
     });
