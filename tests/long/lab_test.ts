@@ -158,6 +158,28 @@ for (const [moment, reached] of Object.entries(MOMENTS)) {
   });
 }
 
+Deno.test("a test's lab ends at a SIGTERM during its start", async () => {
+  const code = `
+    import { TestLab } from "${import.meta.resolve("../lab/support/test_lab.ts")}";
+    await TestLab.up({
+      hosts: 1,
+      certified: false,
+      prepare(host) {
+        console.log(host.lab.name);
+        Deno.kill(Deno.pid, "SIGTERM");
+      },
+    });
+    await new Promise((resolve) => setTimeout(resolve, ${TURN_MS}));`;
+  const ended = await new Deno.Command(Deno.execPath(), { args: ["eval", code] }).output();
+  const name = new TextDecoder().decode(ended.stdout).trim();
+  assert.match(name, /^test-\w+$/, new TextDecoder().decode(ended.stderr));
+  try {
+    assert.equal(await readLab(name), undefined);
+  } finally {
+    await Lab.down(name);
+  }
+});
+
 Deno.test("the command line starts a secure cluster, shows it, runs commands on it, and ends it", async () => {
   const name = `test-cli-${crypto.randomUUID().slice(0, 8)}`;
   const program = [Deno.execPath(), "run", "--allow-all", LAB_SCRIPT];

@@ -44,11 +44,16 @@ export class TestLab implements AsyncDisposable {
     };
     const name = `test-${crypto.randomUUID().slice(0, 8)}`;
     const owner = await thisProcess();
+    // The lab's lock makes this wait until the start has ended.
+    const terminate = () => inBackground(Lab.down(name).finally(() => Deno.exit(143)));
+    Deno.addSignalListener("SIGTERM", terminate);
     try {
       return new TestLab(await Lab.up({ ...options, prepare, name, progress: silentProgress, owner }));
     } catch (error) {
       await Lab.down(name);
       throw error;
+    } finally {
+      Deno.removeSignalListener("SIGTERM", terminate);
     }
   }
 
