@@ -74,7 +74,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@v5
         with:
-          go-version: "1.26.8"
+          go-version: "1.27.5"
           cache: false
       - name: Download the earlier releases
         env:
@@ -96,7 +96,7 @@ jobs:
           printf '%s\n' "${KEY:?Set the secret RELEASE_KEY}" >"$secrets/key"
           printf '%s\n' "$PASSPHRASE" >"$secrets/passphrase"
           unset KEY PASSPHRASE
-          npx --yes deno@2.9.6 task release --key "$secrets/key" --passphrase-file "$secrets/passphrase" \
+          npx --yes deno@2.9.10 task release --key "$secrets/key" --passphrase-file "$secrets/passphrase" \
             ${MAINTAINER:+--maintainer "$MAINTAINER"} ${URL:+--url "$URL"} ${NPM_NAME:+--npm-name "$NPM_NAME"}
       - uses: actions/upload-artifact@v4
         with:

@@ -7,8 +7,9 @@ const REMEMBERED_MAX = 1_000;
 
 /**
  * Checks the certificate of the other end of a connection. The verdict of the runtime's node:tls is not
- * enough. As a client, it checks no signature if a certificate claims to be of version 1 of X.509. As a
- * server, it calls everybody `authorized` who resumes a session, also with a certificate that was not.
+ * enough. As a client, before Deno 2.9.8, it checks no signature if a certificate claims to be of version 1
+ * of X.509. As a server, it calls everybody `authorized` who resumes a session, also with a certificate that
+ * was not.
  */
 export class TrustedAuthorities {
   readonly #authorities: readonly X509Certificate[];

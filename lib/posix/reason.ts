@@ -99,7 +99,7 @@ const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
   [/CaUsedAsEndEntity/, CA_AS_SERVER],
   [/certificate (has )?expired/i, "its certificate has expired, or a clock is wrong"],
   [
-    /invalid peer certificate: (\w+)|unable to verify the first certificate/i,
+    /invalid peer certificate: (\w+)|unable to verify the first certificate|certificate signature failure/i,
     NOT_TRUSTED,
   ],
   [
