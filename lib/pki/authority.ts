@@ -157,7 +157,7 @@ export async function revokeCertificates(
       signingKey,
       extensions: [await AuthorityKeyIdentifierExtension.create(new X509Certificate(authority.certificate))],
     });
-    return list.toString("pem").replaceAll(" CRL-----", " X509 CRL-----") + "\n"; // RFC 7468 §6
+    return list.toString("pem") + "\n";
   };
   return { hosts: await listOf(HOSTS), qemu: await listOf(QEMU) };
 }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Whatever passes a dry run starts, and whatever libvirt starts passes. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Reduction } from "../../scripts/lab/reduced_qemu.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
@@ -16,10 +16,12 @@ Deno.test("dry runs of starts, creates and restores agree with libvirt on reduce
   const seed = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
+  const draw = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number) =>
+    fc.sample<T>(arbitrary, { seed, numRuns, plugins: [fc.unbiased()] });
   const tally = await compareWithLibvirt(
     await CliHost.set(cluster),
-    fc.sample(definitions, { seed, numRuns: walkLength("VIRTX_TEST_VMS", 12, 8), unbiased: true }),
-    [FIRST, ...fc.sample(reductions, { seed, numRuns: walkLength("VIRTX_TEST_HOSTS", 5), unbiased: true })],
+    await draw(definitions, walkLength("VIRTX_TEST_VMS", 12, 8)),
+    [FIRST, ...await draw(reductions, walkLength("VIRTX_TEST_HOSTS", 5))],
   );
   await t.step(`both verdicts were seen: ${JSON.stringify(tally)}`, () => {
     assert.ok(tally.started > 0 && tally.refused > 0 && tally.substituted > 0);

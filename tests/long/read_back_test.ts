@@ -19,7 +19,7 @@ Deno.test("every field of a definition takes effect in the real libvirt, or is r
   });
 
   await t.step("random combinations take effect, in an update and in a new VM", async () => {
-    for (const change of randomChanges(30)) {
+    for (const change of await randomChanges(30)) {
       assert.doesNotMatch(await vm.update(change) ?? "", /libvirt on this host sets/, change.what);
     }
     const { def } = vm;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { OperationList, TrackedOperation } from "../../lib/model/api.gen.ts";
 import { seedFor } from "./drawn_seed.ts";
 import { type DrawnRequest, drawnRequest, KNOWN, type OpenApiDocument } from "./openapi_arbitrary.ts";
@@ -43,7 +43,7 @@ export async function fuzzApi(o: FuzzOptions): Promise<FuzzTally> {
   const document: OpenApiDocument = await (await o.send(new Request(`${o.base}/openapi.json`))).json();
   const tally: FuzzTally = new Map();
   let sent = 0;
-  const property = fc.asyncProperty(drawnRequest(document), async (drawn) => {
+  const property = fc.property(drawnRequest(document), async (drawn) => {
     const request = o.tame ? o.tame(drawn) : drawn;
     if (request === undefined) return;
     const response = await answered(o, request, sent++);

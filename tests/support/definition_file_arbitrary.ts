@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { publicKey } from "./ssh_keys.ts";
 
 type Table = Record<string, unknown>;

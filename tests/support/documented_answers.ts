@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Checks the answers that tests get against the OpenAPI document, as a validating client would. */
-import { type Schema, validate } from "@cfworker/json-schema";
+import { type Schema, Validator } from "@cfworker/json-schema";
 import { jsonFixture } from "./fixtures.ts";
 
 type Responses = Record<string, { readonly content?: Record<string, { readonly schema: Schema }> }>;
@@ -25,18 +25,23 @@ function load() {
     methods,
     pattern: new RegExp(`^${template.replace(/\{\w+\}/g, "[^/]+")}$`),
   }));
+  const answers = routes.flatMap(({ methods }) => Object.values(methods))
+    .flatMap(({ responses }) => Object.values(responses))
+    .flatMap(({ content }) => content?.["application/json"]?.schema ?? []);
   return {
     // /vms/import is no /vms/{uuid}.
     routes: routes.sort((a, b) => a.template.split("{").length - b.template.split("{").length),
-    lookup: Object.fromEntries(
-      Object.entries(components.schemas).map(([name, schema]) => [`#/components/schemas/${name}`, schema]),
+    // It knows only the schemas below its root. Indexing the whole document would take ten times as long.
+    validator: new Validator(
+      { components: { schemas: components.schemas }, anyOf: answers },
+      { schemaKeywords: { components: "schema", schemas: "map" } },
     ),
   };
 }
 
 /** How a JSON answer differs from the document. Undefined if it does not, or if no operation has its path. */
 export function answerProblem(method: string, url: string, status: number, json: string): string | undefined {
-  const { routes, lookup } = loaded ??= load();
+  const { routes, validator } = loaded ??= load();
   const [path = ""] = url.split("?");
   const verb = method.toLowerCase();
   const route = routes.find(({ pattern, methods }) => methods[verb] && pattern.test(path));
@@ -50,7 +55,7 @@ export function answerProblem(method: string, url: string, status: number, json:
   if (schemas.length === 0) return `${operation}: no JSON answer with this status is documented`;
   const sample = (_: string, value: unknown) => Array.isArray(value) ? value.slice(0, SAMPLED_ITEMS) : value;
   const body = JSON.parse(json, json.length > LONG_ANSWER ? sample : undefined);
-  const results = schemas.map((schema) => validate(body, schema, "2020-12", lookup));
+  const results = schemas.map((schema) => validator.validateAt(body, schema));
   if (results.some(({ valid }) => valid)) return undefined;
   const [deepest] =
     results[0]?.errors.toSorted((a, b) => b.keywordLocation.length - a.keywordLocation.length) ?? [];

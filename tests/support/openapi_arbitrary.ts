@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 /**
  * Generates requests for an API from its OpenAPI document alone: valid ones by schema and example, and

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The runner loads this before any test. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SEED } from "./drawn_seed.ts";
 
 // So that a property test that names no seed has a fixed one too.

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../lib/model/enums.ts";
 import {
   CUSTOM_NAME_MAX,

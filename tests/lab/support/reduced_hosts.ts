@@ -4,7 +4,7 @@
  * QEMU. The VMs are created and backed up while that QEMU is whole.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { reduceQemu, type Reduction } from "../../../scripts/lab/reduced_qemu.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { Runstate } from "../../../lib/model/enums.ts";

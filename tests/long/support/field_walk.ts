@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Changes every field of a VM's definition, and reads back what libvirt has made of it. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { withoutIds } from "../../../lib/model/definition/identity.ts";
 import { withKeptSettings, withRemovedSettings } from "../../../lib/model/definition/settings.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../lib/model/enums.ts";
@@ -145,8 +145,8 @@ export const CHANGES: readonly Change[] = [
 ];
 
 /** Changes in a random order, so that each meets other values of the other fields. */
-export function randomChanges(count: number): readonly Change[] {
-  return fc.sample(fc.constantFrom(...CHANGES), count);
+export function randomChanges(count: number): Promise<readonly Change[]> {
+  return fc.sample(fc.constantFrom(...CHANGES), { numRuns: count });
 }
 
 /** Sends a request, and throws its error. */

@@ -78,7 +78,7 @@ export async function tryHostileDefinitions(
   const known = elementsOf((await vms.make(harmless)).xml);
 
   let refused = 0, kept = 0, def = base;
-  for (const [at, text] of draw(hostileText, count).entries()) {
+  for (const [at, text] of (await draw(hostileText, count)).entries()) {
     const { field, put, isStrict } = PLACES[at % PLACES.length] as Place;
     const alone = put(base, text, vms.disk);
     const what = `${JSON.stringify(text)} as ${field}`;

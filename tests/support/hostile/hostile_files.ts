@@ -27,7 +27,7 @@ export async function tryHostileDefinitionFiles(count: number): Promise<void> {
   await new Registry({ tree, hostUuid: ONE, seal: one.seal }).write(VM, XML);
   const registry = new Registry({ tree, hostUuid: TWO, seal: two.seal });
   const path = storage.at(`xml/${ONE}/${VM}.xml`);
-  for (const text of draw(damaged(await Deno.readTextFile(path)), count)) {
+  for (const text of await draw(damaged(await Deno.readTextFile(path)), count)) {
     await Deno.writeTextFile(path, text);
     const [recorded, ...others] = await registry.everywhere(VM);
     assert.ok(recorded?.verdict && others.length === 0);
@@ -55,7 +55,7 @@ export async function tryHostileJournalFiles(count: number): Promise<void> {
   };
   await journal.write(change);
   const path = storage.at(`xml/${ONE}/.journal/${ID}.json`);
-  for (const text of draw(damaged(await Deno.readTextFile(path)), count)) {
+  for (const text of await draw(damaged(await Deno.readTextFile(path)), count)) {
     await Deno.writeTextFile(path, text);
     for (const found of await journal.list()) assert.deepEqual(found, change, text);
   }
@@ -74,7 +74,7 @@ export async function tryHostileTokenFiles(count: number): Promise<void> {
   const before = host.access.tokens;
   const path = hosts.path("latest");
   const latest = await Deno.readTextFile(path);
-  for (const text of draw(damaged(latest), count)) {
+  for (const text of await draw(damaged(latest), count)) {
     await Deno.writeTextFile(path, text);
     await host.access.refresh();
     assert.deepEqual(host.access.tokens, before, text);

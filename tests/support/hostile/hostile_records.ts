@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import { Runstate } from "../../../lib/model/enums.ts";
 import { CurrentCredentials } from "../../../lib/pki/current_credentials.ts";
@@ -91,7 +91,7 @@ export async function tryHostileRecords(count: number): Promise<void> {
     ...[...forged, ...signed].map(damagedRecord),
   );
   const rogue = sim.serf.join("rogue");
-  for (const { name, payload } of draw<Record>(hostile, count)) {
+  for (const { name, payload } of await draw<Record>(hostile, count)) {
     inBackground(rogue.userEvent(name, payload));
     await sim.time.pass(PAUSE_MS);
   }

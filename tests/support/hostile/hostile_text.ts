@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { seedFor } from "../drawn_seed.ts";
 
 /** Pieces that mean something to a program behind virtxd, or that a program may not expect. */
@@ -48,6 +48,6 @@ export function damaged(whole: string): fc.Arbitrary<string> {
 }
 
 /** Draws values, and prints the seed with which `deno task test … --seed` draws them again. */
-export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): readonly T[] {
+export function draw<T>(arbitrary: fc.Arbitrary<T>, count: number): Promise<readonly T[]> {
   return fc.sample(arbitrary, { seed: seedFor(`${count} hostile inputs`), numRuns: count });
 }

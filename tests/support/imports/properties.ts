@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isInvalid } from "../../../lib/model/error.ts";
 import { Bundle } from "../../../lib/storage/formats/bundle.ts";
 import { measureDisk } from "../../../lib/storage/formats/disks.ts";
@@ -35,7 +35,7 @@ async function survivesDamage(
   const places: number[] = [];
   for (let at = 0; at < sample.length; at++) if (sample[at] && sample[at] !== sample[at + 1]) places.push(at);
   const edit = fc.tuple(fc.nat(places.length - 1), fc.integer({ min: -7, max: 7 }), fc.nat(255));
-  const property = fc.asyncProperty(fc.array(edit, { minLength: 1, maxLength: 4 }), async (edits) => {
+  const property = fc.property(fc.array(edit, { minLength: 1, maxLength: 4 }), async (edits) => {
     const bytes = Buffer.from(sample);
     for (const [place, shift, value] of edits) bytes[(places[place] ?? 0) + shift] = value;
     try {
@@ -63,9 +63,9 @@ export function testImportParsers(runs: Runs): void {
     await survivesDamage(Buffer.from(PROXMOX), (bytes) => readProxmox(`${bytes}`, ["drive-scsi0"]), runs);
   });
 
-  Deno.test("the order of lines in a .vmx file does not matter", () => {
+  Deno.test("the order of lines in a .vmx file does not matter", async () => {
     const lines = VMX.split("\n"), shuffled = fc.shuffledSubarray(lines, { minLength: lines.length });
-    fc.assert(
+    await fc.assert(
       fc.property(shuffled, (all) => assert.deepEqual(readVmx(all.join("\r\n")), readVmx(VMX))),
       runs,
     );
@@ -73,7 +73,7 @@ export function testImportParsers(runs: Runs): void {
 
   Deno.test("a VMA gives back its disk, and is refused wherever it is cut", async () => {
     const sectors = fc.integer({ min: 1, max: 900 });
-    const property = fc.asyncProperty(sectors, fc.array(fc.nat()), fc.nat(), async (count, marks, cut) => {
+    const property = fc.property(sectors, fc.array(fc.nat()), fc.nat(), async (count, marks, cut) => {
       const a = Buffer.alloc(512 * count);
       for (const at of marks) a[at % a.length] = at;
       const parts = vma("", { a }), whole = Buffer.concat(parts);
@@ -124,7 +124,7 @@ export function testImportParsers(runs: Runs): void {
       const cuts = fc.nat(image.findLastIndex(Boolean) - 512);
       const isRefused = (cut: number) =>
         assert.rejects(probeImage(sliceOf(image.subarray(0, cut))), { kind: "invalid" }, format);
-      await fc.assert(fc.asyncProperty(cuts, isRefused), runs);
+      await fc.assert(fc.property(cuts, isRefused), runs);
       await survivesDamage(image, (bytes) => probeImage(sliceOf(bytes)), runs);
     }
     const archive = await made(

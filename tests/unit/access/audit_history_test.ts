@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { AuditCopies } from "../../../lib/access/audit_copies.ts";
 import { AuditTrail } from "../../../lib/access/audit_trail.ts";
 import { auditedObject, auditedParameters } from "../../../lib/access/audit_values.ts";
@@ -80,8 +80,8 @@ Deno.test("write-only fields, logins, signed URLs and keystrokes are hidden", ()
   ) assert.doesNotMatch(JSON.stringify(auditedParameters({}, body)), /hunter2/);
 });
 
-Deno.test("values of any shape and size are bounded", () => {
-  fc.assert(
+Deno.test("values of any shape and size are bounded", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.nat(500), (value, count) => {
       const object = { items: Array(count).fill(value), text: "x".repeat(100 * count) };
       assert.ok(JSON.stringify(auditedObject(object)).length <= 32_768);
@@ -91,8 +91,8 @@ Deno.test("values of any shape and size are bounded", () => {
   );
 });
 
-Deno.test("a date or time includes all of its day, minute or second", () => {
-  fc.assert(
+Deno.test("a date or time includes all of its day, minute or second", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 2 ** 42 }), fc.string(), (time, junk) => {
       for (const [length, unitMs] of [[10, 86_400_000], [16, 60_000], [19, 1_000]] as const) {
         assert.equal(

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../support/api_fixture.ts";
 import { EventReader } from "../../support/event_reader.ts";
@@ -90,7 +90,7 @@ Deno.test("a client gets the types and the VM that it asks for", async () => {
 
 Deno.test("however often a client is cut off and comes back, it gets each event once and in order", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.record({ before: fc.nat(40), read: fc.nat(30), away: fc.nat(300) }), {
         minLength: 1,
         maxLength: 12,

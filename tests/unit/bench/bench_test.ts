@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { medianRow } from "../../../scripts/bench/row.ts";
 import { comparedRows } from "../../../scripts/bench/support/comparison.ts";
 import { CallCounter } from "../../../scripts/bench/support/rpc_counter.ts";
@@ -17,18 +17,25 @@ function packet(program: number, type: number, bodyLength: number): Uint8Array {
   return new Uint8Array(view.buffer);
 }
 
-Deno.test("calls are counted however the stream is cut; events, replies and keepalive are not", () => {
+Deno.test("calls are counted however the stream is cut; events, replies and keepalive are not", async () => {
   const kind = fc.record({
     program: fc.constantFrom(REMOTE, KEEPALIVE),
     type: fc.constantFrom(0, 1, 2),
     bodyLength: fc.nat(60),
   });
-  fc.assert(fc.property(fc.array(kind, { maxLength: 20 }), fc.integer({ min: 1, max: 40 }), (kinds, cut) => {
-    const counter = new CallCounter();
-    const stream = kinds.flatMap(({ program, type, bodyLength }) => [...packet(program, type, bodyLength)]);
-    for (let at = 0; at < stream.length; at += cut) counter.feed(new Uint8Array(stream.slice(at, at + cut)));
-    assert.equal(counter.calls, kinds.filter(({ program, type }) => program === REMOTE && type === 0).length);
-  }));
+  await fc.assert(
+    fc.property(fc.array(kind, { maxLength: 20 }), fc.integer({ min: 1, max: 40 }), (kinds, cut) => {
+      const counter = new CallCounter();
+      const stream = kinds.flatMap(({ program, type, bodyLength }) => [...packet(program, type, bodyLength)]);
+      for (let at = 0; at < stream.length; at += cut) {
+        counter.feed(new Uint8Array(stream.slice(at, at + cut)));
+      }
+      assert.equal(
+        counter.calls,
+        kinds.filter(({ program, type }) => program === REMOTE && type === 0).length,
+      );
+    }),
+  );
 });
 
 Deno.test("the median row is one that was measured", () => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseTagChange } from "../../../lib/cli/definition/tag_input.ts";
 import { ApiClient } from "../../../lib/http/client.ts";
 import type { BatchResult, OperationList, Vm } from "../../../lib/model/api.gen.ts";
@@ -94,8 +94,8 @@ Deno.test("a selection is tagged, snapshotted and backed up as one batch each", 
   });
 });
 
-Deno.test("a tag's value is all that follows the first equals sign", () => {
-  fc.assert(
+Deno.test("a tag's value is all that follows the first equals sign", async () => {
+  await fc.assert(
     fc.property(fc.stringMatching(/^[\w.]+$/), fc.string(), (name, value) => {
       assert.deepEqual(parseTagChange([`${name}=${value}`, name], []).set, [
         { name, value: value.trimEnd() },

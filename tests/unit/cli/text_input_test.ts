@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { cloudInitFiles } from "../../../lib/cli/changes/cloud_init_input.ts";
 import { readPublicKeys, readText } from "../../../lib/cli/changes/text_input.ts";
 import { Input } from "../../../lib/cli/core/input.ts";
@@ -18,7 +18,7 @@ Deno.test("users' text files", async (t) => {
   await t.step("text arrives unaltered, also gzipped or after a byte order mark", async () => {
     const anyText = fc.string({ unit: "grapheme" }).map((text) => `#${text}\r\n`);
     await fc.assert(
-      fc.asyncProperty(anyText, async (text) => {
+      fc.property(anyText, async (text) => {
         for (const content of [text, `\uFEFF${text}`, gzipSync(text)]) {
           assert.equal(await readText(file(content)), text);
         }

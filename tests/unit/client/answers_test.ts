@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readAnswer, readAs } from "../../../lib/client/read.ts";
 import { requestFor, type Route } from "../../../lib/client/routes.ts";
 import { ANSWERS } from "../../../lib/client/shapes.gen.ts";
@@ -13,7 +13,7 @@ type Answer = { readonly content?: Readonly<Record<string, { readonly schema: Js
 const RELEASES = [...Deno.readDirSync(new URL("../../fixtures/api/released", import.meta.url))];
 
 for (const file of ["openapi.json", ...RELEASES.map(({ name }) => `released/${name}`)]) {
-  Deno.test(`the client reads every answer that ${file} allows`, () => {
+  Deno.test(`the client reads every answer that ${file} allows`, async () => {
     // The client checks no patterns, and generating strings for them is slow.
     const text = JSON.stringify(
       jsonFixture(`api/${file}`),
@@ -30,7 +30,7 @@ for (const file of ["openapi.json", ...RELEASES.map(({ name }) => `released/${na
         );
       if (schema === undefined) continue;
       count++;
-      fc.assert(fc.property(valid(document, schema), (body) => void readAnswer(route, body)), {
+      await fc.assert(fc.property(valid(document, schema), (body) => void readAnswer(route, body)), {
         numRuns: 50,
         seed: 1,
       });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse } from "smol-toml";
 import { ConfigError, describeConfig, type Flags, loadConfig } from "../../../lib/daemon/config.ts";
 import { SETTING_NAMES, type SettingName, settingOf, spellings } from "../../../lib/daemon/settings.ts";
@@ -206,7 +206,7 @@ Deno.test("--check-config prints a configuration file that leads to the same val
 
 Deno.test("any text in any place is either accepted or refused as a ConfigError", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.constantFrom(...SETTING_NAMES), fc.string({ unit: "binary" }), async (name, text) => {
+    fc.property(fc.constantFrom(...SETTING_NAMES), fc.string({ unit: "binary" }), async (name, text) => {
       try {
         await loadConfig(flags({ [name]: text }), {}, ABSENT);
       } catch (error) {

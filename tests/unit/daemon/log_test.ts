@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   createLogger,
   jsonFormat,
@@ -55,12 +55,12 @@ Deno.test("no line is so long that the journal would take its end for an entry w
   }
 });
 
-Deno.test("whatever a message or field contains, it stays one line without control characters", () => {
+Deno.test("whatever a message or field contains, it stays one line without control characters", async () => {
   const hostile = fc.oneof(
     fc.string({ unit: "binary" }),
     fc.constantFrom("\n2026 ERROR forged", "\x1b[2J", "\x9b2J", "\u202e", "\u2028", "\x7f", "\ud800", "\r"),
   );
-  fc.assert(fc.property(hostile, hostile, (message, value) => {
+  await fc.assert(fc.property(hostile, hostile, (message, value) => {
     for (const format of [jsonFormat, textFormat({ color: false })]) {
       const { log, lines } = recorder(format);
       log.info(message, { value });
@@ -70,8 +70,8 @@ Deno.test("whatever a message or field contains, it stays one line without contr
   }));
 });
 
-Deno.test("JSON gives every value back as it was", () => {
-  fc.assert(fc.property(fc.string({ unit: "binary" }), (value) => {
+Deno.test("JSON gives every value back as it was", async () => {
+  await fc.assert(fc.property(fc.string({ unit: "binary" }), (value) => {
     const { log, lines } = recorder(jsonFormat);
     log.info(value, { value });
     const { msg, value: read } = JSON.parse(lines.join(""));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { gfs2Findings } from "../../../lib/doctor/gfs2_problems.ts";
 import { mountProblems } from "../../../lib/doctor/storage_problems.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
@@ -146,7 +146,7 @@ Deno.test("a cluster file system is flawed if its locks stay on one host", () =>
   assert.match(flaws("ocfs2", "rw,heartbeat=global,cluster_stack=o2cb"), /stack o2cb/);
 });
 
-Deno.test("dlm.conf gives each node its own devices, whatever comments and options surround them", () => {
+Deno.test("dlm.conf gives each node its own devices, whatever comments and options surround them", async () => {
   const noise = fc.constantFrom("", "# device x y", "log_debug=1", "  connect d0 node=1");
   const devices = fc.array(fc.record({ node: fc.integer({ min: 1, max: 12 }), noise }), { minLength: 1 });
   const property = fc.property(devices, (all) => {
@@ -160,5 +160,5 @@ Deno.test("dlm.conf gives each node its own devices, whatever comments and optio
       assert.deepEqual(fencesOf(text, node), expected);
     }
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

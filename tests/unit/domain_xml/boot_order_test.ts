@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type DefinitionFlags, definitionFromFlags } from "../../../lib/cli/definition/flags.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
@@ -64,9 +64,9 @@ function bootSources(xml: string): readonly string[] {
   }).sort((a, b) => a.order - b.order).map(({ source }) => source);
 }
 
-Deno.test("any order reaches libvirt and is read back, and the disks keep their places", () => {
+Deno.test("any order reaches libvirt and is read back, and the disks keep their places", async () => {
   const orders = fc.shuffledSubarray(Object.keys(SOURCES), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(orders, orders, (first, second) => {
       const created = built({ ...VM, boot_order: first });
       for (

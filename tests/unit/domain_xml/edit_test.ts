@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildDomainXml } from "../../../lib/domain_xml/mod.ts";
 import type { DomainContext } from "../../../lib/domain_xml/context.ts";
 import { editDomainXml } from "../../../lib/domain_xml/edit/edit.ts";
@@ -43,8 +43,8 @@ Deno.test("an unchanged definition stays the same byte for byte", () => {
   }
 });
 
-Deno.test("any definition can be changed into any other", () => {
-  fc.assert(
+Deno.test("any definition can be changed into any other", async () => {
+  await fc.assert(
     fc.property(anyVmdef, anyVmdef, (from, to) => {
       const wanted = to;
       const xml = editDomainXml(buildDomainXml(UUID, from, CONTEXT), wanted, CONTEXT);
@@ -80,7 +80,7 @@ Deno.test("interfaces that the model cannot describe stay, are removed, or are r
   assert.deepEqual(parseWithoutIds(replaced).def.nets, [bridged, ...others]);
 });
 
-Deno.test("settings of other tools survive any change", () => {
+Deno.test("settings of other tools survive any change", async () => {
   const devices = `
     <watchdog model='i6300esb' action='reset'/>
     <hostdev mode='subsystem' type='usb'><source><vendor id='0x1234'/><product id='0xbeef'/></source></hostdev>
@@ -89,7 +89,7 @@ Deno.test("settings of other tools survive any change", () => {
   const tune = `
   <cputune><vcpupin vcpu='0' cpuset='1'/></cputune>
   <x:thing xmlns:x='http://other/tool'>mixed <x:b/> text &amp; more</x:thing>`;
-  fc.assert(
+  await fc.assert(
     fc.property(anyVmdef, anyVmdef, (from, to) => {
       const xml = buildDomainXml(UUID, from, CONTEXT)
         .replace("<devices>", `<devices>${devices}`)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import {
   element,
@@ -10,11 +10,11 @@ import {
   unescapeXml,
 } from "../../../lib/domain_xml/xml/element.ts";
 
-Deno.test("unescaping reverses escaping for every text that XML allows", () => {
+Deno.test("unescaping reverses escaping for every text that XML allows", async () => {
   const unit = fc.string({ unit: "binary", minLength: 1, maxLength: 1 })
     // deno-lint-ignore no-control-regex -- XML has no such characters
     .filter((character) => !/[\x00-\x08\x0B\x0C\x0E-\x1F\uFFFE\uFFFF]/.test(character));
-  fc.assert(fc.property(fc.array(unit), (units) => {
+  await fc.assert(fc.property(fc.array(unit), (units) => {
     const text = units.join("");
     assert.equal(unescapeXml(escapeXml(text)), text);
     assert.doesNotMatch(escapeXml(text), /[<>"'\n\t\r]/);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import { printXml, type XmlElement } from "../../../lib/domain_xml/xml/element.ts";
 import { parseSummary } from "../../../lib/domain_xml/mod.ts";
@@ -35,17 +35,17 @@ const { tree: anyTree } = fc.letrec<{ tree: XmlElement }>((tie) => ({
   ),
 }));
 
-Deno.test("both readers return the same for any printed document, whatever else XML allows in between", () => {
+Deno.test("both readers return the same for any printed document, whatever else XML allows in between", async () => {
   const noise = fc.constantFrom("", "<!-- > <x> -->", "<?pi > ?>", "\n\t ");
-  fc.assert(fc.property(anyTree, noise, noise, (tree, before, after) => {
+  await fc.assert(fc.property(anyTree, noise, noise, (tree, before, after) => {
     const root: XmlElement = { name: "root", attributes: new Map(), children: [tree], text: "" };
     const xml = `<?xml version="1.0"?>${before}${printXml(root)}${after}`;
     assert.deepEqual(readParts(xml, "root", "all"), readXml(xml, "root"));
   }));
 });
 
-Deno.test("a printed element is read back unchanged", () => {
-  fc.assert(fc.property(anyTree, (tree) => {
+Deno.test("a printed element is read back unchanged", async () => {
+  await fc.assert(fc.property(anyTree, (tree) => {
     // Indentation becomes text of elements that have children.
     const bare = (of: XmlElement): XmlElement => ({
       name: of.name,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import {
   buildDomainXml,
@@ -33,8 +33,8 @@ const CONTEXTS: readonly DomainContext[] = [
   { arch: "aarch64", domainType: "kvm", libvirtVersion: 11_000_000, capabilities: bare },
 ];
 
-Deno.test("any definition is the same after a round trip through XML, on any kind of host, in full and in summary", () => {
-  fc.assert(fc.property(anyVmdef, fc.constantFrom(...CONTEXTS), (any, context) => {
+Deno.test("any definition is the same after a round trip through XML, on any kind of host, in full and in summary", async () => {
+  await fc.assert(fc.property(anyVmdef, fc.constantFrom(...CONTEXTS), (any, context) => {
     const def = context.arch === "aarch64" ? { ...any, firmware: Firmware.uefi } : any;
     const xml = buildDomainXml(UUID, def, context);
     assert.deepEqual(parseWithoutIds(xml), { uuid: UUID, def, operations: [] });

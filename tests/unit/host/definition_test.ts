@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readDefinition } from "../../../lib/host/definition.ts";
 import { CUSTOM_FIELDS_MAX, CUSTOM_VALUE_MAX, VLAN_MAX } from "../../../lib/model/limits.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
@@ -46,7 +46,7 @@ Deno.test("a definition that is not valid XML still has the values that can be f
   assert.ok(nothing.flaw);
 });
 
-Deno.test("whatever is done to a definition, it is read as something that can be listed and told", () => {
+Deno.test("whatever is done to a definition, it is read as something that can be listed and told", async () => {
   const whole = domain({
     head: "  <title>t</title>\n",
     devices: "    <interface><vlan><tag id='7'/></vlan></interface>",
@@ -56,7 +56,7 @@ Deno.test("whatever is done to a definition, it is read as something that can be
     cut: fc.nat(30),
     text: fc.string({ unit: "binary", maxLength: 20 }),
   });
-  fc.assert(fc.property(fc.array(change, { maxLength: 4 }), (changes) => {
+  await fc.assert(fc.property(fc.array(change, { maxLength: 4 }), (changes) => {
     const xml = changes.reduce(
       (text, { at, cut, text: more }) => text.slice(0, at) + more + text.slice(at + cut),
       whole,

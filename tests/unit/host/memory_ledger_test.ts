@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type KernelMemory, readKernelMemory } from "../../../lib/host/kernel_memory.ts";
 import { type LedgerVm, MemoryLedger } from "../../../lib/host/memory_ledger.ts";
 import type { HostSettings } from "../../../lib/model/cluster/host_settings.ts";
@@ -52,9 +52,9 @@ Deno.test("of the VMs that are off, only those count that start by themselves", 
   });
 });
 
-Deno.test("headroom stays the same while guests touch their memory, share it or are swapped out", () => {
+Deno.test("headroom stays the same while guests touch their memory, share it or are swapped out", async () => {
   const share = fc.integer({ min: 0, max: 1_000 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1_000, max: 3_000 }), share, share, (resident, mergedMiB, swappedMiB) => {
       const kernel = { availableMiB: 9_000 - 2 * resident + mergedMiB, mergedMiB, swappedMiB };
       assert.equal(
@@ -101,7 +101,7 @@ Deno.test("a migrating VM counts once, from its acceptance on, and not for ever 
   assert.equal(ledger.budget().headroom, 4_900);
 });
 
-Deno.test("the kernel's figures include ZFS's cache above its minimum, KSM and swap", () => {
+Deno.test("the kernel's figures include ZFS's cache above its minimum, KSM and swap", async () => {
   const meminfo =
     "MemFree: 1024 kB\nMemAvailable: 102400 kB\nSwapCached: 1024 kB\nSwapTotal: 8192 kB\nSwapFree: 2048 kB\n";
   const arcstats = `name  type data\nc_min  4    ${2 ** 30}\nhdr_size  4    5\nsize  4    ${2 ** 33}\n`;
@@ -114,7 +114,7 @@ Deno.test("the kernel's figures include ZFS's cache above its minimum, KSM and s
   const text = fc.array(fc.oneof(fc.string(), fc.constantFrom(...(meminfo + arcstats).split("\n")))).map((
     lines,
   ) => lines.join("\n"));
-  fc.assert(
+  await fc.assert(
     fc.property(
       text,
       fc.option(text, { nil: undefined }),

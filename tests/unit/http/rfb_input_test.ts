@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { NotRfb, RfbInput } from "../../../lib/http/rfb_input.ts";
 
 const ascii = (text: string) => [...new TextEncoder().encode(text)];
@@ -19,10 +19,10 @@ const ACTING = [
   [255, 1, 0, 2, ...filled(6)],
 ];
 
-Deno.test("of a viewer that only looks, only requests for pictures pass, however the bytes are cut", () => {
+Deno.test("of a viewer that only looks, only requests for pictures pass, however the bytes are cut", async () => {
   const handshakes = fc.constantFrom(ascii("RFB 003.003\n"), [...ascii("RFB 003.008\n"), 1]);
   const messages = fc.array(fc.constantFrom(...LOOKING, ...ACTING));
-  fc.assert(
+  await fc.assert(
     fc.property(
       handshakes,
       messages,

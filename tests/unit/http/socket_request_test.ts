@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ApiClient } from "../../../lib/http/client.ts";
 import { requestOnSocket } from "../../../lib/http/socket_request.ts";
 import { neverSent } from "../../../lib/http/transport.ts";
@@ -48,7 +48,7 @@ Deno.test("a request over a unix socket arrives as fetch would send it", async (
 Deno.test("an answer is read however it is framed and split, and never in part", async () => {
   const framings = fc.constantFrom("length", "chunks");
   const texts = fc.string({ unit: "grapheme", minLength: 1 });
-  const property = fc.asyncProperty(texts, framings, fc.nat(), async (text, framing, cut) => {
+  const property = fc.property(texts, framings, fc.nat(), async (text, framing, cut) => {
     const { length } = encode(text);
     const rest = framing === "length"
       ? `Content-Length: ${2 * length}\r\n\r\n${text}${text}`

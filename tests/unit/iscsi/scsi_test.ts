@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { capacity, deviceKind, identifier, lunNumbers } from "../../../lib/iscsi/scsi.ts";
 
 const NAA_6 = "600a098038303053453f463045727a4f", NAA_3 = "3000000100000001", EUI = "0025385b71b07e2f";
@@ -35,8 +35,8 @@ Deno.test("sizes and numbers that no disk has are refused", () => {
   ]);
 });
 
-Deno.test("no answer of a target makes the parsers throw", () => {
-  fc.assert(fc.property(fc.uint8Array({ minLength: 32, maxLength: 300 }), (answer) => {
+Deno.test("no answer of a target makes the parsers throw", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ minLength: 32, maxLength: 300 }), (answer) => {
     answer[1] = 0x83;
     assert.match(identifier(answer), /^((naa|eui)\.[0-9a-f]{16,32})?$/);
     assert.ok(lunNumbers(answer).length < answer.length / 8);

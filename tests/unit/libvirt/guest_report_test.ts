@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { withDisks } from "../../../lib/domain_xml/live/guest_disks.ts";
 import { readAgentReport } from "../../../lib/libvirt/guest_report.ts";
 import { fullestFirst, percentUsed } from "../../../lib/model/guest.ts";
@@ -73,7 +73,7 @@ Deno.test("a file system's disk is found by serial number or address, and a CD i
   ]);
 });
 
-Deno.test("whatever an agent reports, mount points are distinct, sizes possible and disks its own", () => {
+Deno.test("whatever an agent reports, mount points are distinct, sizes possible and disks its own", async () => {
   const text = fc.oneof(fc.string({ unit: "binary" }), fc.constantFrom("/", "vda", "data", "/vms/other.raw"));
   const number = fc.bigInt(0n, 2n ** 64n).map(Number);
   const reported = fc.record({
@@ -84,7 +84,7 @@ Deno.test("whatever an agent reports, mount points are distinct, sizes possible 
     "disk.0.alias": text,
     "disk.0.serial": text,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(reported), (all) => {
       const found = fileSystemsOf(all);
       assert.equal(new Set(found.map(({ mountpoint }) => mountpoint)).size, found.length);

@@ -1,18 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { inOrder, nameAt, nextName } from "../../../lib/model/storage/backup_order.ts";
 
 const NOW = Date.parse("2026-01-01T12:00Z");
 const HOUR_MS = 3_600_000;
 
-Deno.test("backups keep their order whatever the clocks say, also after some are deleted", () => {
+Deno.test("backups keep their order whatever the clocks say, also after some are deleted", async () => {
   const step = fc.record({
     offsetMs: fc.oneof(fc.integer({ min: -2_000, max: 2_000 }), fc.integer({ min: -1e12, max: 1e12 })),
     aheadS: fc.constantFrom(0, 600, 601),
     deletes: fc.option(fc.nat(20)),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const made: { vm: string; name: string; follows?: readonly string[] }[] = [];
       for (const { offsetMs, aheadS, deletes } of steps) {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { nextRun } from "../../../lib/model/storage/calendar.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { type Keep, retained } from "../../../lib/model/storage/retention.ts";
@@ -23,7 +23,7 @@ Deno.test("a nightly job runs once on the days when daylight saving begins and e
   assert.equal(runs("0 */6 * * *", "2026-01-01", "Asia/Kolkata"), "01-01T00:30 01-01T06:30 01-01T12:30");
 });
 
-Deno.test("a schedule has a later run, or is refused by name", () => {
+Deno.test("a schedule has a later run, or is refused by name", async () => {
   for (
     const schedule of ["", "daily", "24:00", "xyz 1:00", "0 0 30 2 *", "* * * * * *", "2030-01-01T00:00:00"]
   ) {
@@ -46,7 +46,7 @@ Deno.test("a schedule has a later run, or is refused by name", () => {
     "-",
   );
   const fields = fc.array(field, { minLength: 5, maxLength: 5 }).map((all) => all.join(" "));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fields, fc.string()), fc.nat(9_000), (schedule, hours) => {
       const after = Date.parse("2026-01-01") + hours * HOUR_MS;
       try {

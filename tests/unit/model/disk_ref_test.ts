@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diskRef } from "../../../lib/model/storage/disk_ref.ts";
 
 const LIB = new URL("../../../lib/", import.meta.url);
@@ -24,7 +24,7 @@ Deno.test("vm/, ha/ and scheduler/ ask for traits, and never test the kind of a 
   assert.deepEqual(found, [], "use diskRef or supports of model/storage/disk_ref.ts:\n" + found.join("\n"));
 });
 
-Deno.test("the beginning of a path decides its kind", () => {
+Deno.test("the beginning of a path decides its kind", async () => {
   const cases = [
     ["/vms/ds/", "file", true],
     ["/vms/ds2", "hostFile", false],
@@ -37,7 +37,7 @@ Deno.test("the beginning of a path decides its kind", () => {
     ["rbd:pool/", "foreign", false],
     ["nbd:", "foreign", false],
   ] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...cases), fc.string(), ([prefix, kind, isCommon], rest) => {
       const ref = diskRef(prefix + rest);
       assert.deepEqual([ref.kind, ref.isCommon], [kind, isCommon]);

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { errorDetail, VirtxError } from "../../../lib/model/error.ts";
 import { joined, mention, messageAt, msg, safe, withFields } from "../../../lib/model/message.ts";
 import { coded, hasCode, headingOf, withoutHeading } from "../../../lib/model/message_codes.ts";
 
-Deno.test("a message's code survives any wording, embedding and the way through JSON", () => {
-  fc.assert(
+Deno.test("a message's code survives any wording, embedding and the way through JSON", async () => {
+  await fc.assert(
     fc.property(fc.string(), (words) => {
       const error = VirtxError.wrap(new VirtxError("refused", coded("migration_given_up", words)), "No");
       const sent = JSON.stringify(withFields("reason", safe(joined(["a", errorDetail(error)], "; "))));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { withoutMessageFields } from "../../../lib/api/pipeline/older_hosts.ts";
 import { toOperationJson } from "../../../lib/api/schema/operation_json.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
@@ -56,7 +56,7 @@ Deno.test("a declared command gets the message's VM unless its scope says otherw
 
 Deno.test("a value is one argument for a shell too, and never a command", async () => {
   const typed = fc.oneof(fc.string(), fc.constantFrom("a] [virtx vm delete db", "$(id) `id`", "it's", "a;b"));
-  const values = fc.sample(typed, { seed: 1, numRuns: 200 });
+  const values = await fc.sample(typed, { seed: 1, numRuns: 200 });
   const messages = values.map((value) => msg`${value}: run [virtx vm move-disk ${db} path=${value}] again`);
   for (const [at, message] of messages.entries()) {
     assert.deepEqual(suggestionsIn(message).map(({ words }) => words), [["db", `path=${values[at]}`]]);
@@ -135,10 +135,10 @@ Deno.test("an older host gets no fields to pass on", async () => {
   assert.deepEqual([answer.status, JSON.parse(text).detail, text.includes(DB)], [422, BUSY.text, false]);
 });
 
-Deno.test("parseFields takes what is malformed for undeclared", () => {
+Deno.test("parseFields takes what is malformed for undeclared", async () => {
   assert.equal(parseFields({ subjects: [{ kind: "vm" }], commands: [], complete: true }).complete, false);
   const part = fc.oneof(fc.jsonValue(), fc.array(fc.record({ index: fc.jsonValue(), args: fc.jsonValue() })));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.record({ subjects: part, commands: part, complete: fc.jsonValue() }), (json) => {
       assert.deepEqual(suggestionsIn(new Message("no advice", parseFields(json))), []);
     }),

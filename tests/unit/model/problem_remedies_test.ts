@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { trashInPool } from "../../../lib/client/pool_trash.ts";
 import type { TrashedVm } from "../../../lib/model/api.gen.ts";
 import { mention, msg } from "../../../lib/model/message.ts";
@@ -62,9 +62,9 @@ Deno.test("a remedy names its subject in each command, and declares it for the p
   assert.equal(replica.text, "Run virtx replica promote db");
 });
 
-Deno.test("a named remedy has the same actions on the same VM, whatever that is called", () => {
+Deno.test("a named remedy has the same actions on the same VM, whatever that is called", async () => {
   const remedies = fc.constantFrom(...Object.values(PROBLEM_CODES).map(([, , remedy]) => remedy));
-  fc.assert(
+  await fc.assert(
     fc.property(remedies, fc.string({ minLength: 1 }), (remedy, name) => {
       const vm = { kind: "vm", name, uuid: UUID };
       const actionsOf = (message: typeof remedy) =>

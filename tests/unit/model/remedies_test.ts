@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { withProseCommands } from "../../../lib/model/remedies/prose_commands.ts";
 import { type Message, type MessageLike, msg } from "../../../lib/model/message.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   operandFor,
   refusedVm,
@@ -75,9 +75,9 @@ Deno.test("what needs a higher role, root or another cluster is no remedy", () =
   }
 });
 
-Deno.test("each action is found at its place in any text, unless it is quoted", () => {
+Deno.test("each action is found at its place in any text, unless it is quoted", async () => {
   const actions = fc.constantFrom(...Object.keys(REMEDY_ACTIONS));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), actions, fc.string(), (start, action, after) => {
       assert.deepEqual(inProse(`No tag ${JSON.stringify(`${start} virtx ${action}; ${after}`)}`), []);
       const before = start.replace(/(?<!\w)["']/g, "") + ` ${JSON.stringify(start)}`;
@@ -165,9 +165,9 @@ Deno.test("a command means its VM, whatever that is called", () => {
   }
 });
 
-Deno.test("text that a message embeds is quoted if it could pass for advice", () => {
+Deno.test("text that a message embeds is quoted if it could pass for advice", async () => {
   assert.equal(quoteIfNeeded("/vms/ds/web/disk0.qcow2"), "/vms/ds/web/disk0.qcow2");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), fc.string(), (before, after) => {
       const purpose = `${before} virtx vm delete db; ${after}`;
       const message = maintenanceReason({ purpose, by: "root", since: 0 });

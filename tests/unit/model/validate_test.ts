@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import { DiskBus, DiskDevice } from "../../../lib/model/enums.ts";
 import { newNameProblem, validateVmdef } from "../../../lib/model/definition/validate.ts";
@@ -27,8 +27,8 @@ const memory = (total: number, hp = false, nodes = 1) =>
 const cdrom = { device: DiskDevice.cdrom, bus: DiskBus.sata };
 const lun = { device: DiskDevice.lun, bus: DiskBus.virtioScsi };
 
-Deno.test("every definition that the generator makes is valid, and so is every example", () => {
-  fc.assert(fc.property(anyVmdef, (def) => assert.deepEqual(validateVmdef(def), [])));
+Deno.test("every definition that the generator makes is valid, and so is every example", async () => {
+  await fc.assert(fc.property(anyVmdef, (def) => assert.deepEqual(validateVmdef(def), [])));
   for (const { what, def } of ENUM_VMDEFS) assert.deepEqual(validateVmdef(def), [], what);
 });
 

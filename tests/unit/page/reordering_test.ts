@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { START_ORDER_MAX } from "../../../lib/model/definition/start_order.ts";
 import { moved, type Orders, placed } from "../../../lib/page/screens/reordering.ts";
 
@@ -21,7 +21,7 @@ Deno.test("moved takes a VM one step, and renumbers only VMs that are in its way
   ) assert.deepEqual(Object.fromEntries(moved(new Map(Object.entries(before)), vm, direction)), after);
 });
 
-Deno.test("placed gives a VM a valid order of its own at that place, and keeps the sequence of the others", () => {
+Deno.test("placed gives a VM a valid order of its own at that place, and keeps the sequence of the others", async () => {
   const order = fc.oneof(
     fc.nat(12),
     fc.integer({ min: START_ORDER_MAX - 3, max: START_ORDER_MAX }),
@@ -46,5 +46,5 @@ Deno.test("placed gives a VM a valid order of its own at that place, and keeps t
       assert.ok(isEarlier ? now(one) < now("vm0") : now(one) > now("vm0"));
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 1_000 });
+  await fc.assert(property, { seed: 1, numRuns: 1_000 });
 });

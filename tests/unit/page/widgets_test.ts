@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { nextRun } from "../../../lib/model/storage/calendar.ts";
 import { quantityText, SIZE_UNITS, TIME_UNITS } from "../../../lib/page/widgets/quantities.ts";
 import { INTERVALS, recurrenceOf, recurrenceText } from "../../../lib/page/widgets/recurrence.ts";
@@ -23,7 +23,7 @@ Deno.test("a typed unit overrides the menu, and other text is passed on", () => 
   }
 });
 
-Deno.test("a firewall rule is the same after its row has shown it", () => {
+Deno.test("a firewall rule is the same after its row has shown it", async () => {
   const rules = fc.record({
     direction: fc.constant("in" as const),
     protocol: fc.constantFrom("tcp" as const, "udp" as const),
@@ -40,7 +40,7 @@ Deno.test("a firewall rule is the same after its row has shown it", () => {
     log: fc.constant(true),
     description: fc.constantFrom("admins", "a # b @ c"),
   }, { requiredKeys: ["direction", "protocol"], noNullPrototype: true });
-  fc.assert(
+  await fc.assert(
     fc.property(
       rules,
       (rule) => assert.deepEqual(rulesIn("in", [lineOf(rowOf(describedText(rule)))]), [rule]),
@@ -56,14 +56,14 @@ Deno.test("a half-finished row never becomes a wider rule", () => {
   assert.deepEqual(rule({ ports: "80 443, 8000 - 8080" })()[0]?.ports, ["80", "443", "8000-8080"]);
 });
 
-Deno.test("a schedule means the same after the controls have shown it", () => {
+Deno.test("a schedule means the same after the controls have shown it", async () => {
   const days = fc.constantFrom("", "sun ", "mon-fri ", "sat-sun ", "sun-tue ", "mon,wed-thu ", "MON ");
   const schedules = fc.oneof(
     fc.constantFrom(...INTERVALS.map(([cron]) => cron), "0 3 * * 1#2"),
     fc.tuple(days, fc.nat(23)).map(([days, hour]) => `${days}${hour}:05`),
     fc.tuple(fc.nat(59), fc.nat(23), fc.integer({ min: 1, max: 31 })).map((all) => `${all.join(" ")} * *`),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(schedules, fc.nat(400), (schedule, day) => {
       const next = (schedule: string): number =>
         nextRun({ schedule, timezone: "UTC" }, Date.UTC(2026, 0, day));

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatJoinToken, parseJoinToken } from "../../../lib/pki/join_token.ts";
 
 const part = fc.uint8Array({ minLength: 16, maxLength: 16 });
 
-Deno.test("a join token is read as it was written, whatever is around it", () => {
-  fc.assert(fc.property(part, part, (secret, fingerprint) => {
+Deno.test("a join token is read as it was written, whatever is around it", async () => {
+  await fc.assert(fc.property(part, part, (secret, fingerprint) => {
     const token = formatJoinToken({ secret, fingerprint });
     assert.match(token, /^vxj_[0-9a-z]{50}$/);
     assert.deepEqual(parseJoinToken(` ${token}\n`), { secret, fingerprint });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PlacementHost, PlacementVm } from "../../../lib/placement/facts.ts";
 import { memoryOf, placeAll } from "../../../lib/placement/place_all.ts";
 import { Placement } from "../../../lib/placement/placement.ts";
@@ -56,8 +56,8 @@ function requireFit(sizes: readonly number[], vms: readonly PlacementVm[], hostO
   }
 }
 
-Deno.test("at least 95 % of the memory is placed that could be placed, and all VMs if all can be", () => {
-  fc.assert(
+Deno.test("at least 95 % of the memory is placed that could be placed, and all VMs if all can be", async () => {
+  await fc.assert(
     fc.property(CLUSTER, ({ sizes, vms }) => {
       const hosts = sizes.map((size, n) => host(`h${n}`, size));
       const found = placeAll(new Placement(hosts), vms);
@@ -93,8 +93,8 @@ function canReach(sizes: readonly number[], vms: readonly PlacementVm[], load: n
   return false;
 }
 
-Deno.test("each move of a rebalancing fits, and the fullest host ends within 5 % of the best that moves can reach", () => {
-  fc.assert(
+Deno.test("each move of a rebalancing fits, and the fullest host ends within 5 % of the best that moves can reach", async () => {
+  await fc.assert(
     fc.property(CLUSTER, ({ sizes: small, vms: wishes }) => {
       const sizes = small.map((size) => 2 * size);
       const vms: PlacementVm[] = [];

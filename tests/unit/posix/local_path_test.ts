@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { posix, win32 } from "node:path";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isAbsolute, parentOf, withSlashes } from "../../../lib/posix/local_path.ts";
 
-Deno.test("local paths are read as node:path reads them", () => {
+Deno.test("local paths are read as node:path reads them", async () => {
   const names = fc.array(fc.constantFrom("a", "b c", ".config", "ä.toml", ".."), { maxLength: 4 });
   const systems = [[posix, ["", "/", "C:\\"]], [win32, [
     "",
@@ -15,7 +15,7 @@ Deno.test("local paths are read as node:path reads them", () => {
   ]]] as const;
   for (const [system, roots] of systems) {
     const isWindows = system === win32;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom<string>(...roots), names, (root, names) => {
         const path = root + names.join(system.sep);
         assert.equal(isAbsolute(path, isWindows), system.isAbsolute(path));

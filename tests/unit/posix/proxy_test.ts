@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { proxyFor } from "../../../lib/posix/proxy.ts";
 import { run } from "../../../scripts/command.ts";
 import { VIRTXD } from "../../support/program.ts";
@@ -36,14 +36,14 @@ Deno.test("NO_PROXY takes domains, ports, addresses and subnets", () => {
   for (const host of ["localhost", "127.0.0.2", "[::1]"]) assert.ok(isDirect(`http://${host}`, ""), host);
 });
 
-Deno.test("no other entry of NO_PROXY keeps one from matching", () => {
+Deno.test("no other entry of NO_PROXY keeps one from matching", async () => {
   const entry = fc.tuple(
     fc.oneof(fc.string(), fc.ipV4(), fc.ipV6()),
     fc.constantFrom("", "/", ":", "%"),
     fc.nat(200),
   );
   const host = fc.oneof(fc.domain(), fc.ipV4(), fc.ipV6().map((address) => `[${address}]`));
-  fc.assert(
+  await fc.assert(
     fc.property(entry, host, (other, host) => isDirect(`http://${host}`, `${other.join("")},${host}`)),
     { seed: 1 },
   );

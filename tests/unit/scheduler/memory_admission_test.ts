@@ -5,7 +5,7 @@ import { overcommitOf, reserveOf } from "../../../lib/cli/changes/memory_limits.
 import { VirtxError } from "../../../lib/model/error.ts";
 import { admitMemory } from "../../../lib/scheduler/memory_admission.ts";
 import { VmHost } from "../../support/vm_host.ts";
-import fc from "fast-check";
+import * as fc from "fast-check";
 
 Deno.test("starts see each other, and only a host with limits refuses them", async () => {
   await using vms = await VmHost.start();
@@ -46,10 +46,10 @@ Deno.test("a start that may not fit waits for those before it, even if they fail
   assert.deepEqual(begun, [false, false, true]);
 });
 
-Deno.test("a typed limit is valid, the default, or a clear error", () => {
+Deno.test("a typed limit is valid, the default, or a clear error", async () => {
   assert.deepEqual([reserveOf("2GiB", ""), reserveOf("0", ""), reserveOf("", "")], [2_048, 0, null]);
   assert.deepEqual([overcommitOf("1.5", ""), overcommitOf("", "")], [1.5, null]);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.oneof(
         fc.string({ minLength: 1 }),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { ManualSection } from "../../../lib/model/manual_section.ts";
 import { MANUAL_PAGES, manualUrl } from "../../../lib/page/parts/manual_pages.ts";
 import { ManualSearch } from "../../../lib/page/manual/search.ts";
@@ -92,12 +92,12 @@ Deno.test("a search result quotes the text around its matching words", async () 
   assert.match(hit?.excerpt.join("|") ?? "", /^… (before )+two \|Leases\|, one \|lease\| (after )+…$/);
 });
 
-Deno.test("the search takes any text as a query", () => {
+Deno.test("the search takes any text as a query", async () => {
   const query = fc.oneof(
     fc.string(),
     fc.constantFrom("__proto__", "constructor", "(", "the", "İ", "日本語", "\ud800"),
   );
-  fc.assert(fc.property(query, (text) => SEARCH.find(text, 5).length <= 5), { seed: 1, numRuns: 100 });
+  await fc.assert(fc.property(query, (text) => SEARCH.find(text, 5).length <= 5), { seed: 1, numRuns: 100 });
 });
 
 Deno.test("a screen has the page of its tab, or else of its section", () => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Packr } from "msgpackr/pack";
 import { ValueSplitter } from "../../../lib/serf/splitter.ts";
 import { array, bigEndian, bin, map, nil, str, uint } from "../../support/msgpack_bytes.ts";
@@ -66,7 +66,7 @@ Deno.test("values are told apart wherever the stream is cut", () => {
   }
 });
 
-Deno.test("whatever another implementation packs is told apart, however it is cut", () => {
+Deno.test("whatever another implementation packs is told apart, however it is cut", async () => {
   const packr = new Packr({ useRecords: false });
   const leaf = fc.oneof(
     fc.string(),
@@ -78,7 +78,7 @@ Deno.test("whatever another implementation packs is told apart, however it is cu
   );
   const inner = fc.oneof(leaf, fc.array(leaf), fc.dictionary(fc.string(), leaf));
   const value = fc.oneof(inner, fc.array(inner), fc.dictionary(fc.string(), inner));
-  fc.assert(fc.property(fc.array(value), fc.array(fc.nat(100)), (values, lengths) => {
+  await fc.assert(fc.property(fc.array(value), fc.array(fc.nat(100)), (values, lengths) => {
     const packed = values.map((value) => [...packr.pack(value)]);
     const stream = packed.flat();
     const pieces: number[][] = [];

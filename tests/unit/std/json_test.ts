@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { isDeepStrictEqual } from "node:util";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isSameData } from "../../../lib/std/json.ts";
 
-Deno.test("plain data is compared as Node does it", () => {
+Deno.test("plain data is compared as Node does it", async () => {
   const { value } = fc.letrec((tie) => ({
     value: fc.oneof(
       fc.constantFrom(0, 1, "", null, undefined),
@@ -12,7 +12,7 @@ Deno.test("plain data is compared as Node does it", () => {
       fc.dictionary(fc.constantFrom("0", "a"), tie("value"), { noNullPrototype: true }),
     ),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, (one, other) => {
       assert.equal(isSameData(one, other), isDeepStrictEqual(one, other));
       assert.ok(isSameData(one, structuredClone(one)));

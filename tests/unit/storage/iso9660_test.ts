@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { writeIso9660 } from "../../../lib/storage/seed/iso9660.ts";
 import { readIso } from "../../support/iso_reader.ts";
 import { run } from "../../support/run.ts";
@@ -24,11 +24,11 @@ Deno.test("blkid takes the image for an ISO 9660 file system with the label", as
   assert.match(found, /^VERSION=Joliet\\ Extension$/m);
 });
 
-Deno.test("files of any size are read back under their names by Rock Ridge and by Joliet", () => {
+Deno.test("files of any size are read back under their names by Rock Ridge and by Joliet", async () => {
   const sizes = fc.oneof(fc.constantFrom(0, 1, 2047, 2048, 2049, 4096), fc.nat(20_000));
   const names = fc.stringMatching(/^[a-z0-9][a-z0-9-]{0,26}$/);
   const trees = fc.uniqueArray(fc.tuple(names, sizes), { maxLength: 8, selector: ([name]) => name });
-  fc.assert(
+  await fc.assert(
     fc.property(trees, (tree) => {
       const files = Object.fromEntries(tree.map(([name, size]) => [name, name[0]?.repeat(size) ?? ""]));
       const { plain, rockRidge, joliet } = readIso(write(files));

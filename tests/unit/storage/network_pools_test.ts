@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diskElement } from "../../../lib/domain_xml/build_disks.ts";
 import { printXml } from "../../../lib/domain_xml/xml/element.ts";
 import { withPoolLogins } from "../../../lib/domain_xml/network_volumes.ts";
@@ -32,7 +32,7 @@ const XML = `<domain><name>web</name><uuid>1</uuid><devices>${
   printXml(diskElement(diskAt(PATH), PLACE))
 }</devices></domain>`;
 
-Deno.test("the URL of a pool is read back, or refused without being quoted", () => {
+Deno.test("the URL of a pool is read back, or refused without being quoted", async () => {
   assert.deepEqual(parsePoolUrl("rbd://client.virtx@a,10.0.0.2:3300,[fd00::3]/vms/"), {
     path: "rbd://vms",
     user: "virtx",
@@ -42,7 +42,7 @@ Deno.test("the URL of a pool is read back, or refused without being quoted", () 
     message: "The URL of a pool must not contain the key",
   });
   const part = fc.string({ unit: fc.constantFrom(..."aaab11.:,/@[]\n;= "), maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(part, part, part, (user, hosts, name) => {
       try {
         const pool = parsePoolUrl(`rbd://u${user}@h${hosts}/p${name}`);
@@ -120,7 +120,7 @@ Deno.test("an increment reads each changed cluster once, and no other", async ()
   const clusters = ({ offset, length }: Extent) =>
     Array.from({ length: ((offset + length - 1) >> 16) - (offset >> 16) + 1 }, (_, n) => (offset >> 16) + n);
   await fc.assert(
-    fc.asyncProperty(fc.array(extent), async (changes) => {
+    fc.property(fc.array(extent), async (changes) => {
       const read: Extent[] = [],
         content = { file: "", format: "raw", bytes: 2 ** 25, physicalMiB: 0 } as const;
       await copyRanges(

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fileURLToPath } from "node:url";
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DiskProvisioning } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { UNTIL_EMPTIED } from "../../../lib/model/storage/trash.ts";
@@ -679,7 +679,7 @@ const STEPS = ["create", "remove", "decide", "stop", "put", "tidy", "restore"] a
 
 Deno.test("whatever happens in between, no file is lost that nobody decided on", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(
         fc.record({ step: fc.constantFrom(...STEPS), which: fc.nat({ max: 2 }), at: fc.nat({ max: 4 }) }),
         { minLength: 4, maxLength: 16 },

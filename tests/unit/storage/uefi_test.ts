@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { missingCas } from "../../../lib/storage/uefi/microsoft_cas.ts";
 import { findTemplate } from "../../../lib/storage/uefi/templates.ts";
 import { hasSameLayout, readVariables } from "../../../lib/storage/uefi/variable_store.ts";
@@ -44,7 +44,7 @@ Deno.test("UEFI variables are read from qcow2, and from damaged files without an
   assert.deepEqual([qcow2, OLD.subarray(1), OLD].map((one) => hasSameLayout(one, OLD)), [false, false, true]);
   const offset = fc.oneof(fc.nat(120), fc.nat(30_000));
   const damage = fc.array(fc.tuple(offset, fc.nat(255)), { maxLength: 20 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.boolean(), damage, fc.option(offset), (isRaw, bytes, length) => {
       const file = new Uint8Array(isRaw ? OLD : qcow2).subarray(0, length ?? undefined);
       for (const [at, byte] of bytes) file[at] = byte;
@@ -98,7 +98,7 @@ Deno.test("a varstore gets the missing CAs without a tool, and keeps its other f
     assert.ok(after[index].data.startsWith(data));
     assert.equal(after[index].time, "01");
   }
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(store.length - 1), (length) => readVariables(store.subarray(0, length)) === undefined),
     { seed: 1, numRuns: 50 },
   );

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   decodeHostInfo,
   decodeRecord,
@@ -153,13 +153,13 @@ const vms = fc.record<VmInfo>({
   ts,
 }, { noNullPrototype: true });
 
-Deno.test("records are the same after encoding and decoding, and never longer than an agent accepts", () => {
-  fc.assert(fc.property(hosts, stamp, (host, origin) => {
+Deno.test("records are the same after encoding and decoding, and never longer than an agent accepts", async () => {
+  await fc.assert(fc.property(hosts, stamp, (host, origin) => {
     const payload = encodeHostInfo(host, origin);
     if (payload) assert.deepEqual(decodeHostInfo(payload), { kind: "host", host, origin });
     assert.ok((payload?.length ?? 0) <= RECORD_LIMIT);
   }));
-  fc.assert(fc.property(vms, stamp, (vm, origin) => {
+  await fc.assert(fc.property(vms, stamp, (vm, origin) => {
     const payload = encodeVmInfo(vm, origin);
     if (payload) assert.deepEqual(decodeVmInfo(payload), { kind: "vm", vm, origin });
     assert.ok((payload?.length ?? 0) <= RECORD_LIMIT);
@@ -227,8 +227,8 @@ Deno.test("a record with impossible values is refused", async () => {
   assertRefused("ve", ve, "a negative epoch");
 });
 
-Deno.test("whatever the bytes, decoding gives a record or refuses", () => {
-  fc.assert(
+Deno.test("whatever the bytes, decoding gives a record or refuses", async () => {
+  await fc.assert(
     fc.property(fc.constantFrom("HI", "VI", "VE"), fc.uint8Array({ maxLength: 600 }), (name, payload) => {
       try {
         decodeRecord(name, payload);

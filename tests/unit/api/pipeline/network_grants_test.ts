@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
 import { grantAdvice, scopedUsers } from "../../../../lib/doctor/token_advice.ts";
 import { grantOf, parseGrant } from "../../../../lib/model/access/network_grant.ts";
@@ -16,7 +16,7 @@ function defined(name: string, ...net: readonly string[]): { readonly vmdef: Vmd
   return { vmdef: definitionFromFlags({ name, memory: "64MiB", disk: ["8MiB"], net }) };
 }
 
-Deno.test("a grant has one spelling", () => {
+Deno.test("a grant has one spelling", async () => {
   const parts = fc.constantFrom(
     "bridge=",
     "network=",
@@ -31,7 +31,7 @@ Deno.test("a grant has one spelling", () => {
     "\n",
   );
   const texts = fc.array(parts, { maxLength: 4 }).map((all) => all.join(""));
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       const segment = parseGrant(text);
       return segment === undefined || grantOf(segment) === text;

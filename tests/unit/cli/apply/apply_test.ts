@@ -109,7 +109,8 @@ Deno.test("apply and export", async (t) => {
     await virtx("preset set secure --tpm --net bridge=br0");
     await apply(["kind: preset\nname: secure\nflags: {tpm: true, net: bridge=br0}\n"], "--dry-run");
     await virtx(`export ${root.at("out")}`);
-    const schema = (await virtx("schema")).stdout, validator = new Validator(JSON.parse(schema), "7");
+    const schema = (await virtx("schema")).stdout;
+    const validator = new Validator(JSON.parse(schema), { defaultDraft: "7" });
     await Deno.writeTextFile(root.at("out/apply.schema.json"), schema);
     assert.match((await virtx(`apply ${root.at("out")} --dry-run`)).stdout, / 11 unchanged/);
     const { stdout } = await virtx("export");

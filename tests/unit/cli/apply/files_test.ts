@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify } from "yaml";
 import { parseEntries } from "../../../../lib/cli/apply/files.ts";
 import { diffFields } from "../../../../lib/cli/apply/kind.ts";
@@ -27,9 +27,9 @@ Deno.test("a field has its line in each format", () => {
   assert.deepEqual(mistakes, ["a.yaml:4:1: the key is given twice", "b.yaml: the file is empty"]);
 });
 
-Deno.test("a stream is read whole, and a damaged one gives entries or mistakes with a place", () => {
+Deno.test("a stream is read whole, and a damaged one gives entries or mistakes with a place", async () => {
   const objects = fc.array(fc.record({ name: fc.string(), tags: fc.array(fc.string()) }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(objects, fc.nat(50), fc.string(), (all, cut, noise) => {
       const text = all.map((one) => stringify(one)).join("---\n"), mistakes: string[] = [];
       assert.equal(

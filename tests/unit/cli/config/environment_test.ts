@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { writeCredentials } from "../../../../lib/cli/config/credentials.ts";
 import { writeProfiles } from "../../../../lib/cli/config/profiles.ts";
 import { type Choice, choose } from "../../../../lib/cli/config/servers.ts";
@@ -35,10 +35,10 @@ Deno.test("a token and a CA in the environment replace all profiles but that of 
 });
 
 Deno.test("certificates are read whatever has become of their line breaks", async () => {
-  const breaks = fc.infiniteStream(fc.constantFrom("\n", "\r\n", " ", "", "\\n", "\n  "));
+  const breaks = fc.iterator(fc.constantFrom("\n", "\r\n", " ", "", "\\n", "\n  "), { minLength: Infinity });
   await fc.assert(
-    fc.asyncProperty(breaks, async (breaks) => {
-      const text = certificate.repeat(2).replaceAll("\n", () => breaks.next().value);
+    fc.property(breaks, async (breaks) => {
+      const text = certificate.repeat(2).replaceAll("\n", () => breaks.next().value ?? assert.fail());
       assert.equal((await chosen({ VIRTX_CA_CERT: text })).credentials?.authorities, certificate.repeat(2));
     }),
     { seed: 1, numRuns: 20 },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diffDefinitions } from "../../../../lib/cli/definition/diff.ts";
 import { DiskBus, Firmware, NetType } from "../../../../lib/model/enums.ts";
 import type { Net, Vmdef } from "../../../../lib/model/vm.ts";
@@ -94,8 +94,8 @@ Deno.test("custom fields are compared by their names", () => {
   );
 });
 
-Deno.test("definitions differ in something if and only if they are not the same", () => {
-  fc.assert(fc.property(anyVmdef, anyVmdef, fc.nat(), (one, other, which) => {
+Deno.test("definitions differ in something if and only if they are not the same", async () => {
+  await fc.assert(fc.property(anyVmdef, anyVmdef, fc.nat(), (one, other, which) => {
     assert.deepEqual(diffDefinitions(one, structuredClone(one)), []);
     assert.deepEqual(diffDefinitions(one, one), []);
     const keys = Object.keys(one) as (keyof Vmdef)[];

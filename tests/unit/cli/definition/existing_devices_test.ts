@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import fc from "fast-check";
+import * as fc from "fast-check";
 import assert from "node:assert/strict";
 import { namedDisk } from "../../../../lib/model/definition/disk_names.ts";
 import { diffDefinitions } from "../../../../lib/cli/definition/diff.ts";
@@ -256,11 +256,11 @@ function bestReadings(disks: Plain[], entries: Plain[]): number[][] {
   return all.filter((one) => score(one) === best);
 }
 
-Deno.test("whatever is accepted has exactly one reading, and paths make any file acceptable", () => {
+Deno.test("whatever is accepted has exactly one reading, and paths make any file acceptable", async () => {
   const plain = fc.record({ size: fc.constantFrom(8, 16, 32), discard: fc.boolean() });
   const list = fc.array(plain, { maxLength: 4 });
   const seen = { accepted: 0, refused: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(list, list, (disks, entries) => {
       const old = vmOf([4, ...disks]);
       const readings = bestReadings(disks, entries);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type DefinitionFlags, definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
 import { DiskBus, DiskDevice, Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
@@ -142,8 +142,8 @@ Deno.test("flags alone make a definition", () => {
   });
 });
 
-Deno.test("no flag changes nothing", () => {
-  fc.assert(fc.property(anyVmdef, (def) => assert.deepEqual(definitionFromFlags({}, def), def)));
+Deno.test("no flag changes nothing", async () => {
+  await fc.assert(fc.property(anyVmdef, (def) => assert.deepEqual(definitionFromFlags({}, def), def)));
 });
 
 Deno.test("flags change what they name, and leave the rest", () => {

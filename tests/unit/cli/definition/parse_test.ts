@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Format, FORMATS } from "../../../../lib/cli/definition/format.ts";
 import { parseDefinition } from "../../../../lib/cli/definition/parse.ts";
 import type { ReadOptions } from "../../../../lib/cli/definition/read.ts";
@@ -144,7 +144,7 @@ Deno.test("a template is given its name from outside", async () => {
 Deno.test("definitions that the API accepts are read as the API reads them, whatever is left out", async () => {
   const zero = (key: string, value: unknown) =>
     !(["model", "path", "name", "total"].includes(key)) && [0, "", false].includes(value as string);
-  await fc.assert(fc.asyncProperty(anyVmdef, fc.boolean(), async (def, request) => {
+  await fc.assert(fc.property(anyVmdef, fc.boolean(), async (def, request) => {
     const sparse = JSON.stringify(def, (key, value) => zero(key, value) ? undefined : value);
     const expected = normaliseVmdef(JSON.parse(sparse));
     assert.deepEqual(expected, def);
@@ -352,7 +352,7 @@ Deno.test("texts longer than any definition are refused unread", async () => {
 Deno.test("JSON is read as JSON.parse reads it", async () => {
   const { parseJson } = await import("../../../../lib/cli/definition/syntax_json.ts");
   const unique = fc.json({ maxDepth: 5 });
-  fc.assert(fc.property(unique, fc.constantFrom(undefined, 1, "\t"), (json, space) => {
+  await fc.assert(fc.property(unique, fc.constantFrom(undefined, 1, "\t"), (json, space) => {
     const value = JSON.parse(json);
     assert.deepEqual(parseJson(JSON.stringify(value, undefined, space)), value);
   }));
@@ -376,7 +376,7 @@ Deno.test("no text and no value makes it fail other than by telling what is wron
     fc.array(fc.constantFrom(..."name:-[]{}=\"'&*!|>#\n \t1,.~%@a")).map((units) => units.join("")),
   );
   await fc.assert(
-    fc.asyncProperty(text, fc.constantFrom(...FORMATS), async (text, format) => {
+    fc.property(text, fc.constantFrom(...FORMATS), async (text, format) => {
       for (const problem of await problems(text, format)) assert.match(problem, /^[^]+: [^]+$/);
     }),
     { numRuns: 500 },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diffDefinitions } from "../../../../lib/cli/definition/diff.ts";
 import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
 import { formatOf, FORMATS } from "../../../../lib/cli/definition/format.ts";
@@ -35,8 +35,8 @@ Deno.test("a refusal names the traces of copy and paste first", async () => {
   }
 });
 
-Deno.test("the usual spellings of a MAC address mean the same", () => {
-  fc.assert(
+Deno.test("the usual spellings of a MAC address mean the same", async () => {
+  await fc.assert(
     fc.property(fc.stringMatching(/^02[0-9A-F]{10}$/), (hex) => {
       const pairs = hex.match(/../g) ?? [];
       for (const mac of [hex, pairs.join("-"), pairs.join(":"), hex.match(/..../g)?.join(".")]) {

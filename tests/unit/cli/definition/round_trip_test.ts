@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatOf, FORMATS } from "../../../../lib/cli/definition/format.ts";
 import { parseDefinition } from "../../../../lib/cli/definition/parse.ts";
 import { printDefinition } from "../../../../lib/cli/definition/print.ts";
@@ -28,7 +28,7 @@ const anyDefinition: fc.Arbitrary<Vmdef> = fc.tuple(
 
 for (const format of FORMATS) {
   Deno.test(`any definition printed as ${format} reads back as the same`, async () => {
-    await fc.assert(fc.asyncProperty(anyDefinition, async (def) => {
+    await fc.assert(fc.property(anyDefinition, async (def) => {
       const text = await printDefinition(def, format);
       assert.equal(formatOf("-", text), format);
       assert.deepEqual(await parseDefinition(text, format, "printed"), def);
@@ -45,7 +45,7 @@ for (const format of FORMATS) {
 
 Deno.test("comments do not change a definition", async () => {
   await fc.assert(
-    fc.asyncProperty(anyDefinition, async (def) => {
+    fc.property(anyDefinition, async (def) => {
       const text = await printDefinition(def, "yaml", { comments: true });
       assert.match(text, /firmware: \w+ # bios, uefi\n/);
       assert.deepEqual(await parseDefinition(text, "yaml", "printed"), def);
@@ -102,7 +102,7 @@ Deno.test("custom fields keep their order, also those that are named by numbers 
 });
 
 Deno.test("the API's own JSON is read as the definition that it is", async () => {
-  await fc.assert(fc.asyncProperty(anyDefinition, async (def) => {
+  await fc.assert(fc.property(anyDefinition, async (def) => {
     assert.deepEqual(await parseDefinition(JSON.stringify(def), "json", "the API's"), def);
   }));
 });

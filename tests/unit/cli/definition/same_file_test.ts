@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** `vm update` with a file, by the real client against the real daemon on libvirt's test driver. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { stringify as toToml } from "smol-toml";
 import { stringify as toYaml } from "yaml";
 import { VmdefSchema } from "../../../../lib/api/schema/vms.ts";
@@ -76,7 +76,7 @@ Deno.test("vm update with a file", async (t) => {
   await t.step("the file that made a VM changes nothing, in any format", async () => {
     let count = 0;
     await fc.assert(
-      fc.asyncProperty(anyDefinitionFile, fc.boolean(), async (fileOf, isYaml) => {
+      fc.property(anyDefinitionFile, fc.boolean(), async (fileOf, isYaml) => {
         const name = `vm${count++}`, data = fileOf(name), def = readDefinition(data, name);
         for (const field of setFields(def)) covered.add(field);
         const files = [

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { csvText } from "../../../../lib/cli/output/csv.ts";
 
 /** Reads CSV as RFC 4180 describes it. */
@@ -26,10 +26,10 @@ Deno.test("csvText has a column for each field of any record", () => {
   assert.equal(csvText([], true), "");
 });
 
-Deno.test("csvText keeps any text in its cell, and lets none begin a formula", () => {
+Deno.test("csvText keeps any text in its cell, and lets none begin a formula", async () => {
   assert.equal(csvText([{ note: "=SUM(A1)" }], false), "'=SUM(A1)\n");
   const text = fc.string({ unit: fc.constantFrom(...'=+-@;,"\t\r\n a1ä') });
-  fc.assert(fc.property(text, text, (key, note) => {
+  await fc.assert(fc.property(text, text, (key, note) => {
     const rows = rowsOf(csvText([{ first: 1, [`${key}k`]: note, last: 2 }], true));
     assert.deepEqual(rows.map((row) => row.map((cell) => cell.replaceAll("'", ""))), [
       ["first", `${key}k`, "last"],

@@ -94,7 +94,7 @@ Deno.test("a stream that is full for the moment is tried again", () => {
   assert.equal(text, "abc\n");
 });
 
-Deno.test("wrapped lines fit, whatever they hold, and lose nothing but blanks", () => {
+Deno.test("wrapped lines fit, whatever they hold, and lose nothing but blanks", async () => {
   assert.deepEqual(wrapTo("No server answers:\n  http://a: refused, nobody there", 16, stringWidth), [
     "No server",
     "answers:",
@@ -102,11 +102,13 @@ Deno.test("wrapped lines fit, whatever they hold, and lose nothing but blanks", 
     "  refused,",
     "  nobody there",
   ]);
-  fc.assert(fc.property(fc.string({ unit: "grapheme" }), fc.integer({ min: 2, max: 40 }), (text, width) => {
-    // A character that is wider than the line fits nowhere.
-    fc.pre([...new Intl.Segmenter().segment(text)].every(({ segment }) => stringWidth(segment) <= width));
-    const lines = wrapTo(text.trimStart(), width, stringWidth);
-    for (const line of lines) assert.ok(stringWidth(line) <= width, JSON.stringify(line));
-    assert.equal(lines.join("").replaceAll(/\s/g, ""), text.replaceAll(/\s/g, ""));
-  }));
+  await fc.assert(
+    fc.property(fc.string({ unit: "grapheme" }), fc.integer({ min: 2, max: 40 }), (text, width) => {
+      // A character that is wider than the line fits nowhere.
+      fc.pre([...new Intl.Segmenter().segment(text)].every(({ segment }) => stringWidth(segment) <= width));
+      const lines = wrapTo(text.trimStart(), width, stringWidth);
+      for (const line of lines) assert.ok(stringWidth(line) <= width, JSON.stringify(line));
+      assert.equal(lines.join("").replaceAll(/\s/g, ""), text.replaceAll(/\s/g, ""));
+    }),
+  );
 });

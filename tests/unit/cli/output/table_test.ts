@@ -69,9 +69,9 @@ Deno.test("wide and combined characters take the columns that they do", () => {
   ]);
 });
 
-Deno.test("no line is wider than the terminal, and none is without its row, whatever the cells hold", () => {
+Deno.test("no line is wider than the terminal, and none is without its row, whatever the cells hold", async () => {
   const row = fc.record({ name: fc.string({ unit: "grapheme" }), state: fc.string(), size: fc.nat() });
-  fc.assert(fc.property(fc.array(row), fc.integer({ min: 8, max: 120 }), (rows, width) => {
+  await fc.assert(fc.property(fc.array(row), fc.integer({ min: 8, max: 120 }), (rows, width) => {
     const lines = table(rows, { width });
     assert.equal(lines.length, rows.length + 1);
     for (const line of lines) assert.ok(stringWidth(line) <= width, JSON.stringify(line));
@@ -82,7 +82,7 @@ Deno.test("colours surround the words and nothing else", () => {
   assert.equal(table(ROWS, { colour: true })[1], "web1                 \x1b[32mrunning\x1b[39m     5");
 });
 
-Deno.test("a text of anybody's making cannot act on a terminal", () => {
+Deno.test("a text of anybody's making cannot act on a terminal", async () => {
   assert.equal(
     sanitize("a\x1b[31mb\x07\r\n\tc\x9b\x7f\u202e\u200b\ufeff"),
     "a\\x1b[31mb\\x07\\x0d\\n\\tc\\x9b\\x7f\\u{202e}\\u{200b}\\u{feff}",
@@ -90,7 +90,7 @@ Deno.test("a text of anybody's making cannot act on a terminal", () => {
   assert.equal(sanitize("Zoë 日本 👩‍🚀".replace("\u200d", "")), "Zoë 日本 👩🚀");
   assert.equal(sanitize("\ud800"), "\\u{d800}");
   assert.equal(sanitizeLines("a\x1b\n\tb"), "a\\x1b\n\tb");
-  fc.assert(fc.property(fc.string({ unit: "binary" }), (text) => {
+  await fc.assert(fc.property(fc.string({ unit: "binary" }), (text) => {
     // deno-lint-ignore no-control-regex -- it is what must not be there
     assert.ok(!/[\x00-\x1f\x7f-\x9f\u200b-\u200f\u2028-\u202e\u2066-\u2069]/.test(sanitize(text)));
     assert.deepEqual(JSON.parse(jsonText({ text })), { text });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatSize, parseSize } from "../../../../lib/cli/output/units.ts";
 
 Deno.test("sizes are read in units of 1024; without one they are MiB only where the prototype has them so", () => {
@@ -63,13 +63,13 @@ Deno.test("sizes are printed exactly, in the largest unit that suits", () => {
   for (const [mib, text] of Object.entries(texts)) assert.equal(formatSize(Number(mib)), text);
 });
 
-Deno.test("a printed size reads back as the same", () => {
+Deno.test("a printed size reads back as the same", async () => {
   const size = fc.oneof(
     fc.nat(),
     fc.nat(65536).map((count) => count * 256),
     fc.nat(1024).map((tib) => tib * 2 ** 20),
   );
-  fc.assert(fc.property(size, fc.constantFrom("", " "), (mib, space) => {
+  await fc.assert(fc.property(size, fc.constantFrom("", " "), (mib, space) => {
     assert.deepEqual(parseSize(formatSize(mib, space)), { mib });
   }));
 });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Ordered } from "../../../../lib/cluster/inventory/ordered.ts";
 
 const ascending = (a: number, b: number) => a - b;
@@ -18,9 +18,9 @@ function listOf(ordered: Ordered<number>, reverse = false, beyond?: number): num
   return found;
 }
 
-Deno.test("Ordered holds what a sorted array would hold, whatever comes and goes", () => {
+Deno.test("Ordered holds what a sorted array would hold, whatever comes and goes", async () => {
   const change = fc.record({ add: fc.boolean(), item: fc.integer({ min: 0, max: 1500 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(change, { maxLength: 3000, size: "max" }),
       fc.integer({ min: -1, max: 1501 }),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import {
   type HostQuery,
@@ -112,7 +112,7 @@ Deno.test("each host filter lets through what the protocol says", () => {
   assert.deepEqual(byMemory.items.map((host) => host.def.name), ["virt1", "arm1"]);
 });
 
-Deno.test("pages in any order, put together, are the whole sorted list", () => {
+Deno.test("pages in any order, put together, are the whole sorted list", async () => {
   const part = fc.record({
     name: fc.constantFrom("a", "b", "ab", "é"),
     host: fc.constantFrom(HERE, THERE),
@@ -121,7 +121,7 @@ Deno.test("pages in any order, put together, are the whole sorted list", () => {
     ts: fc.nat(5),
   });
   const keys = ["name", "host", "runstate", "vlanid", "ts", "uuid"] as const;
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(part, { maxLength: 40 }),
       fc.constantFrom(...keys),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { capabilityTag, CapabilityTagReader } from "../../../../lib/cluster/members/capability_tag.ts";
 import { SERVER_FEATURES } from "../../../../lib/features/server.ts";
 import { ownCapabilities } from "../../../../lib/model/cluster/capabilities.ts";
@@ -47,7 +47,7 @@ Deno.test("a tag of 0.6 gives its host no numbered capability", () => {
   assert.deepEqual(reader.read(tag, RELEASE), new Set(KNOWN_TO_0_6));
 });
 
-Deno.test("numbered capabilities take no room, and a reader finds exactly those that both know", () => {
+Deno.test("numbered capabilities take no room, and a reader finds exactly those that both know", async () => {
   const numbered = Array.from({ length: 900 }, (_, at) => `numbered_${at}`);
   assert.equal(capabilityTag(new Set(numbered), RELEASE, numbered).length, 8);
   const count = fc.integer({ min: 0, max: 200 });
@@ -60,5 +60,5 @@ Deno.test("numbered capabilities take no room, and a reader finds exactly those 
     const tag = capabilityTag(names, RELEASE, written);
     assert.deepEqual(reader.read(tag, RELEASE), names.intersection(new Set(["ha", ...known])));
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { pack } from "msgpackr/pack";
 import { LISTED_CAPABILITIES_MAX } from "../../../../lib/cluster/members/capability_tag.ts";
 import { CORE_CAPABILITIES } from "../../../../lib/model/cluster/capabilities.ts";
@@ -270,7 +270,7 @@ Deno.test("the capabilities of older releases follow from their tags, also after
   assert.equal(capabilitiesIn({ ...announcing(["sample"]), version: "0.3.0" }, ["sample"]), third);
 });
 
-Deno.test("unknown text in the tag gives a host no capability", () => {
+Deno.test("unknown text in the tag gives a host no capability", async () => {
   const tags = announcing([]);
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
     assert.equal(
@@ -278,7 +278,7 @@ Deno.test("unknown text in the tag gives a host no capability", () => {
       "attended_reboot backup_pools cold_copies cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks skip_backup user_data",
     );
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
 Deno.test("the most capabilities fit into Serf's 512 bytes, beside the longest other tags", () => {

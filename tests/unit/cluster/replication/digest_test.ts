@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SetDigest, vmText } from "../../../../lib/cluster/replication/digest.ts";
 import { Runstate } from "../../../../lib/model/enums.ts";
 import type { VmInfo } from "../../../../lib/model/vm.ts";
 import { numberedUuid, vmInfo } from "../../../support/vm_info.ts";
 
-Deno.test("the digest is the same whatever the order, and follows what comes and goes", () => {
-  fc.assert(fc.property(fc.uniqueArray(fc.string()), fc.uniqueArray(fc.string()), (first, second) => {
+Deno.test("the digest is the same whatever the order, and follows what comes and goes", async () => {
+  await fc.assert(fc.property(fc.uniqueArray(fc.string()), fc.uniqueArray(fc.string()), (first, second) => {
     const there = new SetDigest();
     for (const element of first) there.toggle(element);
     for (const element of second) there.toggle(element);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { OriginState, Want } from "../../../../lib/wire/origins.ts";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { Replicas } from "../../../../lib/cluster/replication/replicas.ts";
@@ -361,14 +361,14 @@ Deno.test("a whole state that does not match its digest is not passed on, and is
   listener.assertKnowsAll(speaker);
 });
 
-Deno.test("whatever records are lost, duplicated or out of order, one pull corrects the copy", () => {
+Deno.test("whatever records are lost, duplicated or out of order, one pull corrects the copy", async () => {
   const operation = fc.record({
     vm: fc.nat(5),
     runstate: fc.constantFrom(Runstate.running, Runstate.paused, Runstate.deleted),
     copies: fc.nat(2),
     place: fc.nat(8),
   });
-  fc.assert(fc.property(fc.array(operation, { maxLength: 30 }), (operations) => {
+  await fc.assert(fc.property(fc.array(operation, { maxLength: 30 }), (operations) => {
     const { speaker, listener } = acquainted();
     using _ = speaker;
     const wire: { record: StampedRecord; place: number }[] = [];

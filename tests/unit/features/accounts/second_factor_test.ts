@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GuessablePasswords } from "../../../../lib/features/accounts/server/guessable_passwords.ts";
 import {
   afterAttempt,
@@ -82,7 +82,7 @@ Deno.test("an account with 100 wrong codes opens only with a recovery code or a 
   await logIn(again.next());
 });
 
-Deno.test("the count of wrong codes survives any merge of the records since one login", () => {
+Deno.test("the count of wrong codes survives any merge of the records since one login", async () => {
   const session = (began: number) => ({
     id: `${began}`,
     epoch: "",
@@ -94,7 +94,7 @@ Deno.test("the count of wrong codes survives any merge of the records since one 
   });
   const start = afterAttempt(mergedRecord("ada"), { step: 1 }, session(1));
   const failures = fc.record({ count: fc.nat(200), at: fc.nat() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(failures, { minLength: 1 }), (all) => {
       const records = all.map((failures): LoginRecord => ({ ...start, failures }));
       const merged = mergedRecord("ada", ...records);

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formerPathsIn, fromLibvirt, toLibvirt } from "../../../../lib/domain_xml/former_paths.ts";
 import { withMark } from "../../../../lib/domain_xml/marks.ts";
 import { parseDomainXml } from "../../../../lib/domain_xml/parse.ts";
@@ -36,9 +36,9 @@ Deno.test("libvirt only gets a former path that its guest has open", () => {
   for (const guest of ["", adopted]) assert.ok(!toLibvirt(adopted, guest).includes(FORMER));
 });
 
-Deno.test("damaged marks count as none", () => {
+Deno.test("damaged marks count as none", async () => {
   const texts = fc.oneof(fc.string(), fc.json(), fc.constant(`[["${FORMER}","/a'/><b c='"]]`));
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       assert.deepEqual(formerPathsIn(withMark(XML, "formerPaths", text)), []);
       assert.equal(originsIn(withMark(XML, "adopted", text)).size, 0);
@@ -47,12 +47,12 @@ Deno.test("damaged marks count as none", () => {
   );
 });
 
-Deno.test("a mount unit records any directory that is accepted", () => {
+Deno.test("a mount unit records any directory that is accepted", async () => {
   for (const bad of ["/", "/etc/a", "/var/lib", "/home/a", "/vms/ds/a", "a", "/a/../etc", "/a\nb", "/a%n"]) {
     assert.ok(directoryProblem(bad), bad);
   }
   for (const bad of ["", "ci", "nvram", ".virtxd", "a/b"]) assert.ok(poolNameProblem(bad), bad);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), (name) => {
       const adopted = { directory: `/srv/${name}`, pool: "/vms/ds/a" };
       fc.pre(!directoryProblem(adopted.directory));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { lastReport } from "../../../../lib/features/cluster_test/model/guest.ts";
 import { Fixtures, type FixturesOptions } from "../../../../lib/features/cluster_test/server/fixtures.ts";
 import { normaliseVmdef } from "../../../../lib/model/definition/normalise.ts";
@@ -38,11 +38,11 @@ Deno.test("the cleanup only deletes a VM of its own test that has nobody's data"
   await assert.rejects(isDeleted({ deletion_protection: true }), /protected/);
 });
 
-Deno.test("the guest's last complete line counts, whatever precedes it", () => {
+Deno.test("the guest's last complete line counts, whatever precedes it", async () => {
   const word = fc.integer({ min: 0, max: 0xffffffff });
   const line = (...words: number[]): string =>
     words.map((one) => `#${one.toString(16).toUpperCase().padStart(8, "0")}`).join("") + "\n";
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string(), word, word, word, fc.nat(27), (noise, boot, keys, checksum, cut) => {
       const log = line(1, 2, 3) + noise + line(boot, keys, checksum) + line(4, 5, 6).slice(0, cut);
       assert.deepEqual(lastReport(log), { boot, keys, checksum });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { journalFormat } from "../../../../lib/daemon/journal.ts";
 import { jsonFormat, type LogEntry, textFormat } from "../../../../lib/daemon/log.ts";
 import { LOG_LEVELS } from "../../../../lib/diagnostics/log.ts";
@@ -13,7 +13,7 @@ import { TempDir } from "../../../support/temp_dir.ts";
 const JOURNAL_PREFIX = "2027-01-02T03:04:05.000000+0000 virt1 virtxd[7]: ";
 const RUNS = { seed: 1, numRuns: 100 };
 
-Deno.test("an entry reads the same in each format, and other lines stay", () => {
+Deno.test("an entry reads the same in each format, and other lines stay", async () => {
   const plain = textFormat({ color: false });
   const entries = fc.record({
     time: fc.nat(),
@@ -21,7 +21,7 @@ Deno.test("an entry reads the same in each format, and other lines stay", () => 
     message: fc.string({ unit: "binary" }),
     fields: fc.record({ vm: fc.string(), ms: fc.nat() }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(entries, (entry: LogEntry) => {
       for (const format of [jsonFormat, plain, textFormat({ color: true })]) {
         for (const line of [format(entry), journalFormat(format)(entry), JOURNAL_PREFIX + format(entry)]) {
@@ -31,7 +31,7 @@ Deno.test("an entry reads the same in each format, and other lines stay", () => 
     }),
     RUNS,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
       for (const line of [text, JOURNAL_PREFIX + text]) assert.equal(readableLine(line), line);
     }),

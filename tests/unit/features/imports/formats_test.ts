@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readXml } from "../../../../lib/domain_xml/xml/read.ts";
 import { parsePlan, printPlan } from "../../../../lib/features/imports/cli/plan_file.ts";
 import { candidatesOf } from "../../../../lib/features/imports/server/plans/survey.ts";
@@ -200,13 +200,13 @@ Deno.test("a plan file keeps the proposed settings, and one with too many VMs is
   assert.throws(() => parsePlan(`[\n${"  - id: x\n".repeat(10_001)}`, ""), /more than 10000 VMs/);
 });
 
-Deno.test("a plan file keeps any names that a source has", () => {
+Deno.test("a plan file keeps any names that a source has", async () => {
   const text = fc.oneof(
     fc.string({ minLength: 1 }),
     fc.string({ minLength: 1, unit: fc.constantFrom(..."ä😀\t\r\n\0\u0085\u2028#: ") }),
     fc.constantFrom("007", "null", "<<", "a\n  - id: b", "a: b", "constructor"),
   ).filter((one) => one !== "__proto__");
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (name, id) => {
       const vm = {
         name,
@@ -242,14 +242,14 @@ Deno.test("a mistyped skip never imports a VM", () => {
   }
 });
 
-Deno.test("damaged plans, answers and descriptors are read or refused", () => {
+Deno.test("damaged plans, answers and descriptors are read or refused", async () => {
   const { vmx } = vmIn(answer());
   const readers: readonly (readonly [string, (text: string) => unknown])[] = [
     [PLAN, (text) => parsePlan(text, "")],
     [answer(), vmIn],
     [DESCRIPTOR, (text) => flattenedDescriptor(text, vmx, 0)],
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...readers),
       fc.nat(),

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { explainRefusal } from "../../../../lib/features/nas/server/refusals.ts";
 import { mountMessageIn, nfsUnit, OPTIONS, parseNfsUnit } from "../../../../lib/features/nas/server/units.ts";
 import {
@@ -51,10 +51,10 @@ Deno.test("parseNfsExport says what is wrong with other addresses", () => {
   }
 });
 
-Deno.test("an accepted address stays one value of its unit, and has a valid mount point", () => {
+Deno.test("an accepted address stays one value of its unit, and has a valid mount point", async () => {
   const characters = fc.constantFrom(..."ab1./:[]-_ ,=%$\\\"'#;\n\r\u2028é");
   const part = fc.string({ unit: fc.oneof(fc.constantFrom(..."ab/"), characters), maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom("nas:/", "nfs://nas/", ""), part, (start, rest) => {
       const share = parseNfsExport(start + rest);
       if (typeof share === "string") return;

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseRule, ruleLists } from "../../../../lib/features/networks/cli/firewall_rules.ts";
 import { isInAny } from "../../../../lib/features/networks/model/addresses.ts";
 import { isLegacyRule } from "../../../../lib/features/networks/model/legacy_rules.ts";
@@ -28,7 +28,7 @@ function allows(plan: Plan, packet: Rule): boolean {
   return (found ? actionOf(found.rule) : otherwise) === "allow";
 }
 
-Deno.test("what an agent of 0.3 reads of a plan allows nothing that the plan blocks", () => {
+Deno.test("what an agent of 0.3 reads of a plan allows nothing that the plan blocks", async () => {
   const lan = network("lan");
   const rule = fc.tuple(
     fc.constantFrom(...DIRECTIONS),
@@ -41,7 +41,7 @@ Deno.test("what an agent of 0.3 reads of a plan allows nothing that the plan blo
       parseRule(direction, text)
     )
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(rule, { maxLength: 3 }), { maxLength: 3 }), (lists) => {
       const groups = lists.map((rules, at) => ({ name: `g${at}`, ...ruleLists(rules) }));
       const ports = [port(lan, 2, ...groups.map(({ name }) => name))];
@@ -66,10 +66,10 @@ Deno.test("a VM that a restarted host does not know yet stays with its peers", (
   assert.deepEqual(completed(partial, old, { links: [], routes: [] }).peers, { "tag:a=b": ["10.0.0.3"] });
 });
 
-Deno.test("any bytes can be rejected, and a rejection is never answered", () => {
+Deno.test("any bytes can be rejected, and a rejection is never answered", async () => {
   let answered = 0;
   const start = fc.constantFrom(0x40, 0x45, 0x45, 0x4f, 0x60, 0);
-  fc.assert(
+  await fc.assert(
     fc.property(
       start,
       fc.constantFrom(1, 6, 17, 58),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { BlockList } from "node:net";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { describedText, parseRule } from "../../../../lib/features/networks/cli/firewall_rules.ts";
 import { ruleText } from "../../../../lib/features/networks/model/rules.ts";
 import { PROTOCOLS } from "../../../../lib/features/networks/schema/rule_terms.ts";
@@ -19,8 +19,8 @@ import { contradiction, type NetworkRequest } from "../../../../lib/features/net
 const SEEDED = { seed: 1, numRuns: 200 };
 const MAC = "52:54:00:00:00:01";
 
-Deno.test("subnets agree with node:net, and read what they print", () => {
-  fc.assert(
+Deno.test("subnets agree with node:net, and read what they print", async () => {
+  await fc.assert(
     fc.property(fc.ipV4(), fc.nat(32), fc.ipV4(), (base, prefix, address) => {
       const list = new BlockList(), subnet = new Subnet(`${base}/${prefix}`), index = subnet.indexOf(address);
       list.addSubnet(base, prefix);
@@ -31,7 +31,7 @@ Deno.test("subnets agree with node:net, and read what they print", () => {
     }),
     SEEDED,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.ipV6(), fc.nat(65_535), (base, index) => {
       const subnet = new Subnet(`${base}/64`);
       assert.ok(Subnet.parse(`${subnet}`)?.isExact);
@@ -41,9 +41,9 @@ Deno.test("subnets agree with node:net, and read what they print", () => {
   );
 });
 
-Deno.test("a rule reads back as it is printed", () => {
+Deno.test("a rule reads back as it is printed", async () => {
   const ports = fc.array(fc.integer({ min: 1, max: 65_535 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(ports, fc.oneof(fc.ipV4(), fc.ipV6()), (ports, remote) => {
       const text = `udp:${ports}@${remote}`;
       assert.equal(ruleText(RuleSchema.parse(parseRule("in", ` ${text.toUpperCase()}`))), text);
@@ -57,14 +57,14 @@ Deno.test("a rule reads back as it is printed", () => {
   }
 });
 
-Deno.test("actions, named peers and descriptions read back as they are printed", () => {
+Deno.test("actions, named peers and descriptions read back as they are printed", async () => {
   const parts = fc.tuple(
     fc.constantFrom("", "log:", "drop:", "reject:"),
     fc.constantFrom(...PROTOCOLS, "tcp:1,5-9"),
     fc.constantFrom("", "@network:lan", "@group:web", "@set:office", "@tag:Owner=Zoë, a@b#1", "@tag:a="),
     fc.constantFrom("", " #", " # For @admins # only"),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(parts, (parts) => {
       const rule = parseRule("in", parts.join(""));
       RuleSchema.parse(rule);
@@ -81,9 +81,9 @@ Deno.test("actions, named peers and descriptions read back as they are printed",
   }
 });
 
-Deno.test("no text with syntax in it gets into a plan", () => {
+Deno.test("no text with syntax in it gets into a plan", async () => {
   const lan = network("lan");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(..."\n\r\t\0 ;,\"'{}#$*\\%"), fc.nat(12), (mark, at) => {
       const spoilt = (text: string): string => text.slice(0, at) + mark + text.slice(at);
       const [name, v4, v6] = [spoilt("lan"), spoilt("10.0.0.0/8"), spoilt("fd00::1")];
@@ -101,7 +101,7 @@ Deno.test("no text with syntax in it gets into a plan", () => {
     SEEDED,
   );
   // Whatever virsh has named a VM or its groups, the agent accepts the plan.
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: "binary", maxLength: 99 }), (text) => {
       PlanSchema.parse(hostPlan({
         ...EMPTY_PLAN,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { kindsOf } from "../../../../lib/cli/apply/kinds.ts";
 import { KIND_SCHEMAS } from "../../../../lib/cli/apply/schema.gen.ts";
 import { definitionTree } from "../../../../lib/cli/definition/print.ts";
@@ -88,7 +88,7 @@ Deno.test("a state of another release gains and loses attributes, and keeps its 
   assert.deepEqual(fromStoredState(VM.block, {}).disk, []);
 });
 
-Deno.test("values survive their encoding, unknown and dynamic ones too", () => {
+Deno.test("values survive their encoding, unknown and dynamic ones too", async () => {
   const codec = new ValueCodec();
   const { object } = fc.letrec((tie) => ({
     value: fc.oneof(
@@ -105,7 +105,7 @@ Deno.test("values survive their encoding, unknown and dynamic ones too", () => {
       noNullPrototype: true,
     }),
   }));
-  fc.assert(
+  await fc.assert(
     fc.property(object, (values) => assert.deepEqual(codec.decode(codec.encode(values as Values)), values)),
     { seed: 1, numRuns: 200 },
   );

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What fits a transfer to a slow or broken line. long/features/replication/lines_test.ts has real ones. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatBitrate, parseBitrate } from "../../../../lib/features/replication/model/bitrate.ts";
 import {
   LineSpeed,
@@ -21,7 +21,7 @@ import { isInvalid, VirtxError } from "../../../../lib/model/error.ts";
 
 const MIB = 1 << 20;
 
-Deno.test("a bandwidth is read in bits and bytes, and reads back as it is shown", () => {
+Deno.test("a bandwidth is read in bits and bytes, and reads back as it is shown", async () => {
   assert.deepEqual(["0", "2Mbit", "1.5 mbit/s", "1MiB/s"].map(parseBitrate), [0, 2e6, 1.5e6, 8 * MIB]);
   for (const text of ["", "20", "20M", "20MB", "-1Mbit", "99kbit", "0.1bit", "1001Gbit", "1constructor"]) {
     assert.throws(() => parseBitrate(text), /such as 20Mbit/, text);
@@ -33,10 +33,10 @@ Deno.test("a bandwidth is read in bits and bytes, and reads back as it is shown"
       assert.equal(parseBitrate(formatBitrate(count * unit)), count * unit);
     },
   );
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
-Deno.test("pieces arrive whole, however they are cut into requests and compressed", () => {
+Deno.test("pieces arrive whole, however they are cut into requests and compressed", async () => {
   const source = Uint8Array.from({ length: 2 * MIB }, (_, at) => at * at >> 20);
   const property = fc.property(
     fc.integer({ min: 1, max: MIB }),
@@ -62,10 +62,10 @@ Deno.test("pieces arrive whole, however they are cut into requests and compresse
       assert.deepEqual(copy, source);
     },
   );
-  fc.assert(property, { seed: 1, numRuns: 12 });
+  await fc.assert(property, { seed: 1, numRuns: 12 });
 });
 
-Deno.test("compressed data that is cut, damaged or too long is refused", () => {
+Deno.test("compressed data that is cut, damaged or too long is refused", async () => {
   const chunk = compressChunk(new Uint8Array(4_096).fill(7));
   assert.ok(chunk.length < 64);
   assert.throws(() => decompress(chunk, new Uint8Array(4_095)), isInvalid);
@@ -76,7 +76,7 @@ Deno.test("compressed data that is cut, damaged or too long is refused", () => {
     const damaged = chunk.map((byte, at) => at === position ? byte ^ bits : byte);
     assert.throws(() => decompress(damaged, new Uint8Array(MIB)), isInvalid);
   });
-  fc.assert(property, { seed: 1 });
+  await fc.assert(property, { seed: 1 });
 });
 
 Deno.test("requests follow the speed of the line, and only a fast one goes uncompressed", () => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { intervalText, parseMap } from "../../../../lib/features/replication/client/replicas.ts";
 import { differences } from "../../../../lib/features/replication/model/pieces.ts";
 import { HEADER_BYTES, parseFrames, writeHeader } from "../../../../lib/model/storage/disk_frames.ts";
@@ -24,11 +24,11 @@ import { isInvalid } from "../../../../lib/model/error.ts";
 
 const SEEDED = { seed: 1 };
 
-Deno.test("the differences cover every block with data on either side exactly once", () => {
+Deno.test("the differences cover every block with data on either side exactly once", async () => {
   const blocks = fc.array(fc.boolean(), { minLength: 12, maxLength: 12 });
   const ranges = (flags: boolean[]): Range[] =>
     flags.flatMap((has, offset) => has ? [{ offset, length: 1 }] : []);
-  fc.assert(
+  await fc.assert(
     fc.property(blocks, blocks, (source, replica) => {
       const wanted = source.flatMap((has, at) =>
         has || replica[at] ? [`${at} ${!has ? "zero" : replica[at] ? "compare" : "fill"}`] : []
@@ -43,9 +43,9 @@ Deno.test("the differences cover every block with data on either side exactly on
   );
 });
 
-Deno.test("frames stay within the disk and the body, or are refused", () => {
+Deno.test("frames stay within the disk and the body, or are refused", async () => {
   const range = fc.record({ offset: fc.nat(300), length: fc.nat(40) });
-  fc.assert(
+  await fc.assert(
     fc.property(range, fc.boolean(), fc.uint8Array({ maxLength: 60 }), (written, isZero, rest) => {
       const body = new Uint8Array([...new Uint8Array(HEADER_BYTES), ...rest]);
       writeHeader(body, 0, written, isZero);
@@ -62,9 +62,9 @@ Deno.test("frames stay within the disk and the body, or are refused", () => {
   );
 });
 
-Deno.test("every kept point shows the same during and after the merges", () => {
+Deno.test("every kept point shows the same during and after the merges", async () => {
   const cycles = fc.array(fc.record({ block: fc.option(fc.nat(3)), keep: fc.nat(3) }), { maxLength: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(cycles, (steps) => {
       const layers = new Map<string, Record<number, number>>([["base", {}]]);
       const view = (files: readonly string[]) => Object.assign({}, ...files.map((file) => layers.get(file)));
@@ -178,8 +178,8 @@ Deno.test("a late replica is a problem on both sides, but a first copy that goes
   );
 });
 
-Deno.test("intervals and maps are read as they are shown", () => {
-  fc.assert(
+Deno.test("intervals and maps are read as they are shown", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 10, max: 604_800 }),
       (s) => parseDuration(intervalText(s), "") === 1_000 * s,

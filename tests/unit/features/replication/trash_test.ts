@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Point, withPoint } from "../../../../lib/features/replication/model/points.ts";
 import { KEEP_MAX } from "../../../../lib/features/replication/model/settings.ts";
 import { keptPoints, keptUntil } from "../../../../lib/features/replication/model/trash.ts";
@@ -13,10 +13,10 @@ function pointAt(now: number): Point {
   return { id: String(now), taken: 1, disks: [], state: { xml: String(now) } };
 }
 
-Deno.test("withPoint keeps a point from before any cycle for the days of the trash, in bounded layers", () => {
+Deno.test("withPoint keeps a point from before any cycle for the days of the trash, in bounded layers", async () => {
   const cycle = fc.record({ hours: fc.integer({ min: 1, max: 60 }), keep: fc.nat(KEEP_MAX) });
   const cycles = fc.array(cycle, { minLength: 2, maxLength: 120, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 40 }), cycles, (days, cycles) => {
       const intervalMs = Math.max(1, days / 7) * DAY_MS;
       const arrivals: number[] = [];

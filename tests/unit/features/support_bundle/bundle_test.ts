@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { collectBundle } from "../../../../lib/features/support_bundle/client/bundle.ts";
 import { readLog } from "../../../../lib/posix/system_logs.ts";
 import { redactedJson, redactText } from "../../../../lib/model/redact.ts";
@@ -26,8 +26,8 @@ const FORMS = [
   "-----BEGIN EC PRIVATE KEY-----\n§\n-----END EC PRIVATE KEY-----",
 ];
 
-Deno.test("credentials are removed from plain logs, JSON logs and data", () => {
-  fc.assert(
+Deno.test("credentials are removed from plain logs, JSON logs and data", async () => {
+  await fc.assert(
     fc.property(fc.stringMatching(/^[A-Za-z0-9]{20,40}$/), (secret) => {
       for (const form of FORMS) {
         const line = form.replaceAll("§", secret);

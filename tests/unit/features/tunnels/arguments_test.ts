@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   parseCopy,
   parsePorts,
@@ -14,9 +14,9 @@ Deno.test("in a word for Windows, only backslashes before a quote are doubled", 
   assert.equal(windowsWord('a\\"b\\'), '"a\\\\\\"b\\\\"');
 });
 
-Deno.test("ports are read in all three forms, and refused outside their range", () => {
+Deno.test("ports are read in all three forms, and refused outside their range", async () => {
   const port = fc.integer({ min: 1, max: 65_535 });
-  fc.assert(
+  await fc.assert(
     fc.property(port, port, (local, guest) => {
       assert.deepEqual(parsePorts(`${local}:${guest}`), { local, guest });
       assert.deepEqual(parsePorts(`${guest}`), { local: guest, guest });
@@ -41,7 +41,7 @@ Deno.test("a copy has exactly one side in one VM", () => {
 });
 
 Deno.test("a shell gets each argument unchanged", async () => {
-  const words = ["", "a\n", "~", "ü'", ...fc.sample(fc.string(), { seed: 1, numRuns: 300 })];
+  const words = ["", "a\n", "~", "ü'", ...await fc.sample(fc.string(), { seed: 1, numRuns: 300 })];
   const printed = await must(["sh", "-c", `printf '%s\\0' ${words.map(shellWord).join(" ")}`]);
   assert.deepEqual(printed.split("\0").slice(0, -1), words);
 });

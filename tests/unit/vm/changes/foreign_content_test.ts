@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readXml } from "../../../../lib/domain_xml/xml/read.ts";
 import { markupOf } from "../../../../lib/domain_xml/xml/scan.ts";
 import { DiskProvisioning } from "../../../../lib/model/enums.ts";
@@ -37,7 +37,7 @@ Deno.test("whatever other tools keep in a VM's metadata, it is shown and updated
   }
 });
 
-Deno.test("no text in CDATA is taken for markup", () => {
+Deno.test("no text in CDATA is taken for markup", async () => {
   const piece = fc.constantFrom(
     "<!DOCTYPE a>",
     "<!--",
@@ -50,7 +50,7 @@ Deno.test("no text in CDATA is taken for markup", () => {
     "'",
     "]",
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), (pieces) => {
       const xml = `<a><![CDATA[${pieces.join("")}]]></a>`;
       assert.deepEqual([readXml(xml, "a").text, markupOf(xml)], [pieces.join(""), "<a></a>"]);

@@ -4,7 +4,7 @@
  * not matter. A key that a reader asks for and then forgets fails here, because its value changes nothing.
  */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DiskBus } from "../../../../lib/model/enums.ts";
 import { decodeDescriptor } from "../../../../lib/storage/formats/encoding.ts";
 import { matchDevices } from "../../../../lib/vm/foreign/host_devices.ts";
@@ -67,8 +67,8 @@ Deno.test("every setting of an OVF descriptor is carried over or named", () => {
   assert.deepEqual([lostConfig, lostSections, lostSettings], [[], [], []]);
 });
 
-Deno.test("a key of a later VMware is named, without its value", () => {
-  fc.assert(
+Deno.test("a key of a later VMware is named, without its value", async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom("", "scsi0:0.", "ethernet0."),
       fc.stringMatching(/^zz[a-m]{1,9}$/),

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Drives the queue with drawn work that has the steps and phases of the real use cases. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { sleep } from "../../../../lib/std/timers.ts";
 import { busyCause } from "../../../../lib/vm/queue/errors.ts";
 import { type RunningWork, VmQueue } from "../../../../lib/vm/queue/queue.ts";
@@ -126,7 +126,7 @@ const request = fc.record({
 Deno.test("VmQueue has no deadlock: any mix of work ends, never overlaps wrongly, and leaves nothing", async () => {
   const arrivals = fc.array(fc.tuple(fc.nat(5 * MINUTE_MS), fc.oneof(job, request)), { maxLength: 12 });
   await fc.assert(
-    fc.asyncProperty(arrivals, async (all) => {
+    fc.property(arrivals, async (all) => {
       const host = new Host();
       let ended = 0;
       for (const [pauseMs, plan] of all) {
@@ -151,7 +151,7 @@ Deno.test("VmQueue starves nothing: each job, and a request's long work, ends un
   });
   const jobs = fc.array(job, { minLength: 1, maxLength: 6 });
   await fc.assert(
-    fc.asyncProperty(jobs, requested, fc.nat(60 * MINUTE_MS), async (plans, plan, arrivesAt) => {
+    fc.property(jobs, requested, fc.nat(60 * MINUTE_MS), async (plans, plan, arrivesAt) => {
       const host = new Host();
       // Each other job may run once before it, and the short ones again during their head start.
       const roundMs = [...plans, plan].reduce((sum, { ms }) => sum + ms + MINUTE_MS, HEAD_START_MS);

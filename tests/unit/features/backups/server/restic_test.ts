@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { resticAccess } from "../../../../../lib/features/backups/server/restic/login.ts";
 import { Restic } from "../../../../../lib/features/backups/server/restic/restic.ts";
 import {
@@ -35,7 +35,7 @@ Deno.test("a login is refused unless it is complete, so S3 never falls back to t
 
 Deno.test("any name of a VM survives as a tag", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.string({ unit: "grapheme", minLength: 1 }), async (text) => {
+    fc.property(fc.string({ unit: "grapheme", minLength: 1 }), async (text) => {
       const label = {
         vm: crypto.randomUUID(),
         vmname: `${text},a=b& `,

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { step } from "../../../../../../lib/features/ha/model/decide/step.ts";
 import {
   DEFAULT_HA_SETTINGS,
@@ -113,8 +113,8 @@ const OBSERVATION: fc.Arbitrary<Observation> = fc.record({
   ),
 }).map((parts) => ({ ...COMMON, ...parts }));
 
-Deno.test("the core decides on any observation, even a contradictory one, and keeps its limits", () => {
-  fc.assert(
+Deno.test("the core decides on any observation, even a contradictory one, and keeps its limits", async () => {
+  await fc.assert(
     fc.property(OBSERVATION, (observation) => {
       deepFreeze(observation);
       let state = INITIAL_STATE;
