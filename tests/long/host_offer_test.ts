@@ -7,17 +7,17 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { compareWithLibvirt, definitions, reductions } from "../lab/support/reduced_hosts.ts";
 import { FAST_POLLING, TestLab } from "../lab/support/test_lab.ts";
+import { SEED } from "../support/drawn_seed.ts";
 import { walkLength } from "../support/walk_length.ts";
 
 /** Nearly every seed has VMs that this strands, and others that it does not. */
 const FIRST: Reduction = { modules: ["hw-display-qxl"], devices: ["lsi53c895a"], firmware: "q35" };
 
 Deno.test("dry runs of starts, creates and restores agree with libvirt on reduced hosts", async (t) => {
-  const seed = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
   const draw = <T>(arbitrary: fc.Arbitrary<T>, numRuns: number) =>
-    fc.sample<T>(arbitrary, { seed, numRuns, plugins: [fc.unbiased()] });
+    fc.sample<T>(arbitrary, { seed: SEED, numRuns, plugins: [fc.unbiased()] });
   const tally = await compareWithLibvirt(
     await CliHost.set(cluster),
     await draw(definitions, walkLength("VIRTX_TEST_VMS", 12, 8)),

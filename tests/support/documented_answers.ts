@@ -31,7 +31,7 @@ function load() {
   return {
     // /vms/import is no /vms/{uuid}.
     routes: routes.sort((a, b) => a.template.split("{").length - b.template.split("{").length),
-    // It knows only the schemas below its root. Indexing the whole document would take ten times as long.
+    // It knows only the schemas below its root. Indexing the whole document would take five times as long.
     validator: new Validator(
       { components: { schemas: components.schemas }, anyOf: answers },
       { schemaKeywords: { components: "schema", schemas: "map" } },
