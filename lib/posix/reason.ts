@@ -98,10 +98,8 @@ const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
   [/certificate not valid for name|NotValidForName/, OTHER_NAMES],
   [/CaUsedAsEndEntity/, CA_AS_SERVER],
   [/certificate (has )?expired/i, "its certificate has expired, or a clock is wrong"],
-  [
-    /invalid peer certificate: (\w+)|unable to verify the first certificate|certificate signature failure/i,
-    NOT_TRUSTED,
-  ],
+  [/invalid peer certificate: (\w+)|certificate signature failure|self-signed certificate/i, NOT_TRUSTED],
+  [/unable to (verify the first|get (local )?issuer) certificate/i, NOT_TRUSTED],
   [
     /invalid HTTP version|invalid HTTP (status|header)|InvalidChunkSize|Parse Error|status provided/i,
     NO_HTTP,
