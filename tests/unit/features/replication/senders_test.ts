@@ -97,7 +97,8 @@ Deno.test("cycles that wait for backups are no errors, and hold up no other VM",
 });
 
 Deno.test("a cycle's collision is neither an error nor a warning, unlike its failure", async () => {
-  for (const [code, error, warnings] of [["vm_busy", "", 0], ["unreachable", "no", 1]] as const) {
+  const cases = [["vm_busy", "", 0], ["no_such_vm", "", 0], ["unreachable", "no", 1]] as const;
+  for (const [code, error, warnings] of cases) {
     const { shared, host } = scene(["web"]);
     const { status, tick } = host();
     shared.error = new VirtxError(code, "no");
