@@ -158,25 +158,27 @@ for (const [moment, reached] of Object.entries(MOMENTS)) {
   });
 }
 
-Deno.test("a test's lab ends at a SIGTERM during its start", async () => {
+Deno.test("a test's labs all end at a SIGTERM, also one that is still starting", async () => {
   const code = `
     import { TestLab } from "${import.meta.resolve("../lab/support/test_lab.ts")}";
+    console.log((await TestLab.up({ hosts: 1, certified: false })).name);
     await TestLab.up({
       hosts: 1,
       certified: false,
-      prepare(host) {
+      async prepare(host) {
         console.log(host.lab.name);
         Deno.kill(Deno.pid, "SIGTERM");
+        await new Promise((resolve) => setTimeout(resolve, 2_000)); // so that the first lab ends earlier
       },
     });
     await new Promise((resolve) => setTimeout(resolve, ${TURN_MS}));`;
   const ended = await new Deno.Command(Deno.execPath(), { args: ["eval", code] }).output();
-  const name = new TextDecoder().decode(ended.stdout).trim();
-  assert.match(name, /^test-\w+$/, new TextDecoder().decode(ended.stderr));
+  const names = new TextDecoder().decode(ended.stdout).trim().split("\n");
+  assert.match(names.join(" "), /^test-\w+ test-\w+$/, new TextDecoder().decode(ended.stderr));
   try {
-    assert.equal(await readLab(name), undefined);
+    for (const name of names) assert.equal(await readLab(name), undefined);
   } finally {
-    await Lab.down(name);
+    for (const name of names) await Lab.down(name);
   }
 });
 

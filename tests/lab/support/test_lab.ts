@@ -1,11 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inBackground } from "../../../lib/std/background.ts";
 import { Lab, type LabOptions } from "../../../scripts/lab/lab.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { thisProcess } from "../../../scripts/lab/process_identity.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
 import { keepCrashLogs } from "./crash_logs.ts";
 import { certifier } from "./secured_hosts.ts";
+import { cleanUpAtSigterm } from "./termination.ts";
 
 /**
  * The `timeScale` for a test that waits for virtxd's polling or retries. Other tests do without it, because
@@ -19,11 +19,9 @@ export const FAST_POLLING = 0.2;
  * with a lab ends the old one.
  */
 export class TestLab implements AsyncDisposable {
-  readonly #terminate = () => inBackground(this[Symbol.asyncDispose]().finally(() => Deno.exit(143)));
+  readonly #termination = cleanUpAtSigterm(() => this[Symbol.asyncDispose]());
 
-  private constructor(readonly lab: Lab) {
-    Deno.addSignalListener("SIGTERM", this.#terminate);
-  }
+  private constructor(readonly lab: Lab) {}
 
   /**
    * @param o.certified whether the hosts have certificates of one cluster, so that the {@link LabDaemon} of
@@ -45,15 +43,12 @@ export class TestLab implements AsyncDisposable {
     const name = `test-${crypto.randomUUID().slice(0, 8)}`;
     const owner = await thisProcess();
     // The lab's lock makes this wait until the start has ended.
-    const terminate = () => inBackground(Lab.down(name).finally(() => Deno.exit(143)));
-    Deno.addSignalListener("SIGTERM", terminate);
+    using _termination = cleanUpAtSigterm(() => Lab.down(name));
     try {
       return new TestLab(await Lab.up({ ...options, prepare, name, progress: silentProgress, owner }));
     } catch (error) {
       await Lab.down(name);
       throw error;
-    } finally {
-      Deno.removeSignalListener("SIGTERM", terminate);
     }
   }
 
@@ -67,7 +62,7 @@ export class TestLab implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    Deno.removeSignalListener("SIGTERM", this.#terminate);
+    this.#termination[Symbol.dispose]();
     await keepCrashLogs(this.lab);
     await Lab.down(this.lab.name);
   }
