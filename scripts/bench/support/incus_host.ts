@@ -3,7 +3,9 @@ import { TempDir } from "../../../tests/support/temp_dir.ts";
 import { must } from "../../command.ts";
 import { cached, hashOf } from "../../guest/image_cache.ts";
 import { until } from "../../lab/until.ts";
+import { ensureOnly, FRESH_ROOT_PACKAGES } from "../../packages.ts";
 import { ROOT } from "../../paths.ts";
+import { printedProgress } from "../../progress.ts";
 
 const SUITE = "trixie";
 const INSTALL_MS = 60 * 60_000;
@@ -113,6 +115,7 @@ export async function startIncus(): Promise<IncusHost> {
 
 async function debianWithIncus(): Promise<string> {
   return await cached(`${ROOT}/.lab/cache/incus`, `${SUITE}-${await hashOf([INSTALL])}`, async (work) => {
+    await ensureOnly(printedProgress, FRESH_ROOT_PACKAGES);
     const make = [`${ROOT}/scripts/fresh_root.sh`, "--keep", "--packages", "kmod", SUITE];
     const said = await must(["setpriv", "--pdeathsig", "KILL", ...make, "sh", "-ec", INSTALL], {
       env: { TMPDIR: work },
