@@ -35,7 +35,7 @@ jobs:
     steps:
       - name: Install Node and git
         run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git nodejs npm
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build earlier releases
           persist-credentials: false
@@ -50,7 +50,7 @@ jobs:
         run: |
           git config --system --add safe.directory "$GITHUB_WORKSPACE"
           .ci/run
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: durations
           path: .lab/durations.json
@@ -68,11 +68,11 @@ jobs:
     steps:
       - name: Install Node, git and the GitHub CLI
         run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates gh git nodejs npm
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # to tell which tests have passed since the previous release
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version: "1.27.5"
           cache: false
@@ -98,7 +98,7 @@ jobs:
           unset KEY PASSPHRASE
           npx --yes deno@2.9.10 task release --key "$secrets/key" --passphrase-file "$secrets/passphrase" \
             ${MAINTAINER:+--maintainer "$MAINTAINER"} ${URL:+--url "$URL"} ${NPM_NAME:+--npm-name "$NPM_NAME"}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: repositories
           path: dist/release
