@@ -2,7 +2,7 @@
 import { must } from "../../../scripts/command.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 
-const OPENAPI_GENERATOR = "7.14.0", OAPI_CODEGEN = "v2.9.0";
+const OPENAPI_GENERATOR = "7.27.0", OAPI_CODEGEN = "v2.9.0";
 const CACHE = `${ROOT}/.lab/cache/clients`;
 /** For a download, or a compiler on a busy machine. */
 const TIMEOUT_MS = 20 * 60_000;
@@ -190,16 +190,18 @@ for item in vms.vm_list().items:
   name: "Rust by openapi-generator",
   tools: ["cargo", "java", "mvn"],
   async make(workshop) {
-    await openapiGenerator(workshop, "rust", "supportAsync=false,supportMultipleResponses=true");
+    await openapiGenerator(workshop, "rust", "supportMultipleResponses=true");
+    await runIn(workshop, ["cargo", "add", "--manifest-path=virtx/Cargo.toml", "tokio", "-F", "macros,rt"]);
     await write(
       workshop,
       "virtx/src/main.rs",
       `use virtx::{apis::{configuration::Configuration, vms_api::*}, models::Runstate};
-fn main() -> Result<(), Box<dyn std::error::Error>> {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let host = Configuration { base_path: std::env::var("API")?, ..Default::default() };
     let options = serde_json::from_str(&std::fs::read_to_string("create.json")?)?;
-    let Some(VmCreateSuccess::Status201(uuid)) = vm_create(&host, options, None, None, None, None)?.entity else { panic!() };
-    let Some(VmGetSuccess::Status200(vm)) = vm_get(&host, &uuid.to_string())?.entity else { panic!() };
+    let Some(VmCreateSuccess::Status201(uuid)) = vm_create(&host, options, None, None, None, None, None).await?.entity else { panic!() };
+    let Some(VmGetSuccess::Status200(vm)) = vm_get(&host, &uuid.to_string()).await?.entity else { panic!() };
     if vm.runinfo.runstate == Runstate::poweroff { println!("{} {}", vm.def.name, vm.def.memory.total); }
     Ok(())
 }`,
