@@ -67,16 +67,12 @@ export async function createTrimmingGuest(
   return new NumberingGuest(desk, name, uuid, SIZE_MIB, targets.split("\n"));
 }
 
-/**
- * Requires that the guest uses all its disks without errors, and returns how many of them it trims.
- * @param unitAttentions the requests that SCSI disks have rejected to announce their new size
- */
-export async function trimmedDisks(
+/** Requires that the guest uses all its disks. Counts those that it trims, and its failed requests. */
+export async function countersOf(
   { desk, uuid, targets }: NumberingGuest,
-  unitAttentions = 0,
-): Promise<number> {
+): Promise<{ readonly trimmed: number; readonly failed: number }> {
   const answer = await desk.must(`virsh qemu-monitor-command ${uuid} --hmp 'xp /3wu 0x9004'`);
-  const [found, trimmed = 0, failed] = answer.split(":")[1]?.trim().split(/\s+/).map(Number) ?? [];
-  assert.deepEqual({ found, failed }, { found: targets.length, failed: unitAttentions });
-  return trimmed;
+  const [found, trimmed = NaN, failed = NaN] = answer.split(":")[1]?.trim().split(/\s+/).map(Number) ?? [];
+  assert.equal(found, targets.length, "the disks that the guest has found");
+  return { trimmed, failed };
 }

@@ -4,10 +4,11 @@
  * the disk statistics 50 times a second. No QEMU may hang or crash, and no write may get lost.
  */
 import assert from "node:assert/strict";
+import { versionNumber } from "../../../lib/model/version_number.ts";
 import { dependentSteps } from "../../support/dependent_steps.ts";
 import type { CliHost } from "./cli_host.ts";
 import type { NumberingGuest } from "./numbering_guest.ts";
-import { BUSES, createTrimmingGuest, LSI, trimmedDisks } from "./trimming_guest.ts";
+import { BUSES, countersOf, createTrimmingGuest, LSI } from "./trimming_guest.ts";
 import { LOCAL_POOL, writingLab } from "./writing_lab.ts";
 
 /** It is another program than virtxd. `read` is a sleep that starts no process. */
@@ -15,7 +16,10 @@ const MONITOR = `exec 3<> <(:)
   for ((n = 0; n < 100000; n++)); do echo 'domstats --block --list-active'; read -t 0.02 -u 3; done |
     virsh -q | grep --line-buffered '^Domain' > /tmp/monitor.out`;
 
+const GROWN_MIB = 1_200;
 const GROWN_SCSI_DISKS = 2;
+/** Before it, a request that is in flight while a SCSI disk grows clears the unit attention unseen. */
+const KEEPS_UNIT_ATTENTION_FROM = versionNumber("8.1.0");
 
 async function startMonitor({ host }: CliHost): Promise<void> {
   await host.startDaemon("monitor", ["/bin/bash", "-c", MONITOR]);
@@ -78,6 +82,8 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
   const copy = (name: string, copyName: string, line: string) =>
     step(name, () => watching(guest, () => guest.checkCopy(copyName, () => one.must(`set -e; ${line}`))));
   const restore = (name: string) => `virtx backup restore restless --name ${name} --host virt1`;
+  const { engines: [qemu] } = JSON.parse((await one.sh("virtxd doctor -o json")).stdout);
+  let unitAttentions = 0;
 
   await copy("a full backup", "full", `virtx vm backup restless; ${restore("full")}`);
   await job("a snapshot", "virtx snapshot create restless lower");
@@ -104,9 +110,21 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
       const file = `restless-${at}.qcow2`;
       await job(`a move on ${bus}`, `virtx vm move-disk restless /vms/ds/${file} ${LOCAL_POOL}/${file}`);
     }
-    await step("no request has failed so far", async () => void await trimmedDisks(guest));
-    const growth = BUSES.map((_, at) => `--disk ${LOCAL_POOL}/restless-${at}.qcow2,size=1200MiB`);
+    await step("no request has failed so far", async () => assert.equal((await countersOf(guest)).failed, 0));
+    const growth = BUSES.map((_, at) => `--disk ${LOCAL_POOL}/restless-${at}.qcow2,size=${GROWN_MIB}MiB`);
     await job("growth", `virtx vm update restless ${growth.slice(0, 3).join(" ")}`);
+    await step("the disks have grown, and a SCSI disk rejects one request to announce that", async () => {
+      for (const target of guest.targets.slice(0, 3)) {
+        const sizes = await guest.desk.must(`virsh domblkinfo ${guest.uuid} ${target}`);
+        assert.match(sizes, new RegExp(`^Capacity: +${GROWN_MIB * 2 ** 20}$`, "m"));
+      }
+      unitAttentions = (await countersOf(guest)).failed;
+      const least = versionNumber(qemu.version) >= KEEPS_UNIT_ATTENTION_FROM ? GROWN_SCSI_DISKS : 0;
+      assert.ok(
+        least <= unitAttentions && unitAttentions <= GROWN_SCSI_DISKS,
+        `${unitAttentions} have failed`,
+      );
+    });
     await job(
       "a migration with the disks",
       "virtx vm migrate restless --host virt1 --copy-disks",
@@ -115,8 +133,7 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
   }
 
   await step("the guest has trimmed on every bus on which this QEMU can bear it", async () => {
-    const { engines: [qemu] } = JSON.parse((await one.sh("virtxd doctor -o json")).stdout);
-    const trimmed = await trimmedDisks(guest, isShort ? 0 : GROWN_SCSI_DISKS);
-    assert.equal(trimmed, qemu.defects.includes("qemu_ata_trim_deadlock") ? 3 : 5);
+    const trimmed = qemu.defects.includes("qemu_ata_trim_deadlock") ? 3 : 5;
+    assert.deepEqual(await countersOf(guest), { trimmed, failed: unitAttentions });
   });
 }
