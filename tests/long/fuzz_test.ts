@@ -70,9 +70,19 @@ Deno.test("random requests to the executable on a real host bring no defect and 
     );
   }
   using client = Deno.createHttpClient({ proxy: { transport: "unix", path: daemon.socket ?? "" } });
+  // An earlier request may have closed the only host to new VMs.
+  const reopenHost = async () => {
+    for (const closure of ["drain", "cordon"]) {
+      const url = `http://localhost/hosts/${host.record.uuid}/${closure}`;
+      await (await fetch(url, { method: "DELETE", client })).text();
+    }
+  };
   const tally = await fuzzApi({
-    // A redirection is an answer, too.
-    send: (request) => fetch(request, { redirect: "manual", client }),
+    async send(request) {
+      if (request.method === "POST" && new URL(request.url).pathname === "/vms") await reopenHost();
+      // A redirection is an answer, too.
+      return await fetch(request, { redirect: "manual", client });
+    },
     base: "http://localhost",
     runs: REQUESTS,
     known,
