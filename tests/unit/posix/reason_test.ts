@@ -30,7 +30,7 @@ Deno.test("reasonOf has one reason for every chain that is not trusted, from nod
       await using server = Deno.serve(options, () => new Response());
       const { port } = server.addr;
       const failures = [await fetch(`https://127.0.0.1:${port}`).catch((error) => error)];
-      // node:tls words it differently if it was given a CA.
+      // Mail may use the system's CAs, while hosts and other clusters always name their own.
       for (const trust of [{}, { ca: read("other.pem") }]) {
         const socket = connect({ host: "127.0.0.1", port, ...trust });
         failures.push(await once(socket, "secureConnect").catch((error) => error));
