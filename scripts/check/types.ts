@@ -6,7 +6,7 @@ import { exists } from "../files.ts";
  * Deno has types for Node's API, but does not print them. If these were in deno.json, they would replace
  * Deno's.
  */
-const NODE_TYPES = { "@types/node": "npm:@types/node@26.6.12" };
+const NODE_TYPES = { "@types/node": "npm:@types/node@26.6.13" };
 
 /** The locations of the types of Deno and all packages. */
 export interface Types {
