@@ -92,8 +92,6 @@ export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServ
   readonly scheduling?: SchedulingUseCases;
   /** Each adds the routes of a feature. */
   readonly features?: readonly ((api: RouteContext) => void)[];
-  /** The capabilities that the features declare. */
-  readonly capabilities?: readonly string[];
   /** Without it, changes of objects report no effects. */
   readonly effectsOf?: EffectsOfEdit;
   /** Without it, dry runs warn of no engine defect. */
@@ -168,7 +166,7 @@ export function createApp(o: ApiOptions): Api {
   const forwarder = new Forwarder({ inventory, others, unsure, timeoutsMs });
   const routing = new Routing({ hostUuid, forwarder, unsure });
   const vmHosts = new VmHosts({ inventory, hostUuid, vms, isSecured: o.access !== undefined });
-  const own = o.capabilities && ownCapabilities(o.capabilities, { isSecured: o.access !== undefined });
+  const own = ownCapabilities({ isSecured: o.access !== undefined });
   const memberOf: MemberOf = (host) => {
     const peer = cluster?.member(host)?.peer;
     const version = host === hostUuid ? o.version : peer?.version;

@@ -61,8 +61,6 @@ export interface ClusterOptions {
   readonly hostPort?: number | undefined;
   /** The version of virtxd. */
   readonly version: string;
-  /** The capabilities that this host's features declare. */
-  readonly capabilities: readonly string[];
   /** Greater than the epoch of each earlier start, as far as that is known. */
   readonly epoch: number;
   /**
@@ -109,7 +107,7 @@ export class Cluster implements Disposable {
     const { serf, inventory, clock, timers, log, self, health = new Health(), metrics = new Metrics() } =
       options;
     inventory.setSource(self, "own");
-    const members = this.#members = new Members(log, options.capabilities);
+    const members = this.#members = new Members(log);
     const alive = () => members.alive;
     const nameOf = (uuid: string | undefined) =>
       uuid === undefined ? undefined : members.host(uuid)?.peer.name;

@@ -58,7 +58,6 @@ export async function openCluster(
       seal: credentials && new Seal(credentials),
       hostPort: credentials && config.hostPort,
       version,
-      capabilities: context.capabilities,
       epoch: await step(`can ${directories.run} be written?`, () => epochs.next()),
       onEpoch: remember,
       clock,

@@ -91,7 +91,6 @@ export class Daemon {
       config,
       version,
       recentLog: options.recentLog,
-      capabilities: options.features.flatMap((feature) => feature.capabilities),
       directories,
       credentials,
       clientAuthorities: await openClientAuthorities(config, credentials),

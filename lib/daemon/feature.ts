@@ -14,8 +14,6 @@ import type { AssociationProvider } from "../vm/interfaces/hooks.ts";
 
 /** The server side of a feature; see features.md. `Service` is what its routes call. */
 export interface ServerFeature<Service = unknown> {
-  /** The names that this host announces to the others. */
-  readonly capabilities: readonly string[];
   /** Its cluster objects, which the core signs, caches and serves under /objects. */
   readonly objectKinds?: readonly FeatureKind<Service>[];
   /** Constructs the service, and registers its jobs and hooks. It runs before recovery, so it does no I/O. */

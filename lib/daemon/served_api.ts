@@ -140,7 +140,6 @@ export async function serveApi(
     peers,
     storage: files,
     version,
-    capabilities: context.capabilities,
     stale: () => monitor.staleSince,
     storageMiB: () => room.mib(),
     readiness: () => readiness(parts, health),

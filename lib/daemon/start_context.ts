@@ -59,8 +59,6 @@ export interface StartContext {
   readonly config: Config;
   /** The version of virtxd. */
   readonly version: string;
-  /** The capabilities that this host's features declare. */
-  readonly capabilities: readonly string[];
   readonly directories: Directories;
   /** Undefined if this host is not secured. */
   readonly credentials: CurrentCredentials | undefined;

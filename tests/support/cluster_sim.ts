@@ -203,7 +203,6 @@ export class SimHost {
       seal: this.credentials && new Seal(this.credentials),
       apiPort: 8080,
       version: "1.2.3",
-      capabilities: ["sample"],
       epoch: this.#epoch,
       onEpoch: (epoch) => this.#epoch = epoch,
       clock: () => this.clock(),

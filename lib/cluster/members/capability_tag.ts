@@ -18,7 +18,7 @@ const FIELD_LENGTH = 4;
 const NUMBER_FIELD = /^\.\d{3}$/;
 
 /** How many hashes of names fit beside the number and the longest values of the other tags. */
-export const LISTED_CAPABILITIES_MAX = 63;
+const LISTED_CAPABILITIES_MAX = 63;
 
 /** A cluster runs only a few releases at once. */
 const CACHED_TAGS_MAX = 32;

@@ -4,7 +4,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { ToldStorage } from "../../model/storage/told_storage.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { CLUSTER_PROTOCOL } from "../../model/cluster/versions.ts";
-import { CORE_CAPABILITIES, ownCapabilities } from "../../model/cluster/capabilities.ts";
+import { ownCapabilities } from "../../model/cluster/capabilities.ts";
 import { capabilityTag, CapabilityTagReader } from "./capability_tag.ts";
 import type { Member, Peer } from "./ports.ts";
 
@@ -90,10 +90,9 @@ export class Members {
   readonly #capabilityTags: CapabilityTagReader;
   #alive = 0;
 
-  constructor(log: Logger, featureCapabilities: readonly string[] = []) {
+  constructor(log: Logger) {
     this.#log = log;
-    const core = CORE_CAPABILITIES.map(({ name }) => name);
-    this.#capabilityTags = new CapabilityTagReader([...core, ...featureCapabilities]);
+    this.#capabilityTags = new CapabilityTagReader([...ownCapabilities({ isSecured: true })]);
   }
 
   /** The number of live members, hosts or not, among which Serf spreads events. */
@@ -235,14 +234,12 @@ export class Members {
 export function ownTags(
   standing: Standing,
   uuid: string,
-  { apiPort, hostPort, isSigner = false, expired, version, capabilities = [] }: {
+  { apiPort, hostPort, isSigner = false, expired, version }: {
     readonly apiPort: number;
     readonly hostPort?: number | undefined;
     readonly isSigner?: boolean | undefined;
     readonly expired?: number | undefined;
     readonly version: string;
-    /** Those of its features. */
-    readonly capabilities?: readonly string[];
   },
   storage: string | undefined,
 ): Readonly<Record<string, string>> {
@@ -254,7 +251,7 @@ export function ownTags(
     [TAGS.api]: String(apiPort),
     [TAGS.version]: version,
     [TAGS.capabilities]: capabilityTag(
-      ownCapabilities(capabilities, { isSecured: hostPort !== undefined }),
+      ownCapabilities({ isSecured: hostPort !== undefined }),
       releaseOf(String(CLUSTER_PROTOCOL), version),
     ),
     [TAGS.ha]: "2",

@@ -23,8 +23,6 @@ export interface MembershipOptions {
   readonly hostPort?: number | undefined;
   /** The version of virtxd. */
   readonly version: string;
-  /** The capabilities that this host's features declare. */
-  readonly capabilities: readonly string[];
   /** Updated from Serf's events. */
   readonly members: Members;
   /** Called after each update of the members. */

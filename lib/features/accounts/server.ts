@@ -11,7 +11,6 @@
 import { requireSecured } from "../../api/routes/cluster/tokens.ts";
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { once } from "../../std/once.ts";
-import { CAPABILITY, CONTROLS_CAPABILITY } from "./model/kinds.ts";
 import { policyIn } from "./model/policy.ts";
 import { addRecordExchange, exchangeRecord } from "./routes/login_records.ts";
 import { addLoginOperations } from "./routes/logins.ts";
@@ -23,8 +22,6 @@ import type { Accounts } from "./server/accounts.ts";
 const UPKEEP_MS = 10_000;
 
 export const accountsFeature: ServerFeature<AccountService> = {
-  capabilities: [CAPABILITY, CONTROLS_CAPABILITY],
-
   open(host) {
     const { access, secrets: { stored: secrets } } = host.core;
     const { every, context: { credentials } } = host;

@@ -10,12 +10,10 @@ import type { ServerFeature } from "../../daemon/feature.ts";
 import { formerPathsIn } from "../../domain_xml/former_paths.ts";
 import { readMark } from "../../domain_xml/marks.ts";
 import { once } from "../../std/once.ts";
-import { addDirectoryOperations, CAPABILITY } from "./routes/directories.ts";
+import { addDirectoryOperations } from "./routes/directories.ts";
 import type { Directories } from "./server/directories.ts";
 
 export const adoptionFeature: ServerFeature<() => Promise<Directories>> = {
-  capabilities: [CAPABILITY],
-
   open({ core, context: { fault } }) {
     const disks = once(async () => new (await import("./server/disks.ts")).AdoptedDisks(core, fault));
     core.hooks.adoption = disks;

@@ -10,7 +10,6 @@
  */
 import type { FeatureHost, ServerFeature } from "../../daemon/feature.ts";
 import { logPeriodicFailure } from "../../diagnostics/defect.ts";
-import { STREAMS_CAPABILITY } from "../../model/disk_stream.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { WorkSlots } from "../../registry/work_slots.ts";
@@ -20,10 +19,10 @@ import { ID_FILE } from "../../storage/storage_id.ts";
 import { addBackupOperations } from "./routes/backups.ts";
 import { addBackupJobOperations } from "./routes/jobs.ts";
 import { addRestoreOperations } from "./routes/restores.ts";
-import { addBackupTargetOperations, LOCKS_CAPABILITY } from "./routes/targets.ts";
+import { addBackupTargetOperations } from "./routes/targets.ts";
 import { addTrackingOperation, bitmapRelease } from "./routes/tracking.ts";
 import { addVaultProtocolOperations } from "./routes/vault_protocol.ts";
-import { addVaultOperations, VAULT_SELECTION_CAPABILITY, VAULTS_CAPABILITY } from "./routes/vaults.ts";
+import { addVaultOperations } from "./routes/vaults.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
@@ -33,23 +32,11 @@ import type { VaultHost } from "./server/vault/site.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.ts";
-import { JOB_DRILLS_CAPABILITY, JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
+import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
 import { lacksCapability, requireOnAllHosts } from "../../api/upgraded_hosts.ts";
-import { addProtectionOperation, PROTECTION_CAPABILITY } from "./routes/protection.ts";
+import { addProtectionOperation } from "./routes/protection.ts";
 
 export const backupsFeature: ServerFeature<BackupService & { readonly vaults: VaultService }> = {
-  capabilities: [
-    "backup_jobs",
-    JOB_VMS_CAPABILITY,
-    JOB_DRILLS_CAPABILITY,
-    STREAMS_CAPABILITY,
-    "backup_renames",
-    "backup_folding",
-    LOCKS_CAPABILITY,
-    PROTECTION_CAPABILITY,
-    VAULTS_CAPABILITY,
-    VAULT_SELECTION_CAPABILITY,
-  ],
   objectKinds: [
     { id: "BackupJobObject", kind: BACKUP_JOBS },
     { id: "BackupTargetObject", kind: BACKUP_TARGETS },

@@ -7,7 +7,7 @@
  * route answers with the result, and server/service.ts reports one that lasts as a problem.
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
-import { addBottleneckOperations, CAPABILITY } from "./routes/bottlenecks.ts";
+import { addBottleneckOperations } from "./routes/bottlenecks.ts";
 import { LoadMeter } from "./server/meter.ts";
 import { QemuThreads } from "./server/qemu_threads.ts";
 import { Bottlenecks } from "./server/service.ts";
@@ -15,8 +15,6 @@ import { Bottlenecks } from "./server/service.ts";
 const CHECK_MS = 60_000;
 
 export const bottlenecksFeature: ServerFeature<Bottlenecks> = {
-  capabilities: [CAPABILITY],
-
   open({ core, context: { health, clock }, every, resources }) {
     const meter = new LoadMeter(core.monitor, new QemuThreads(core.hypervisor, core.libc));
     resources.use(core.monitor.onSample(() => meter.sample(performance.now(), clock())));

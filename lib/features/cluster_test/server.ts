@@ -10,7 +10,6 @@
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { VirtxError } from "../../model/error.ts";
 import { once } from "../../std/once.ts";
-import { TEST_CAPABILITY } from "./model/checks.ts";
 import { addTestOperations } from "./routes/tests.ts";
 import type { ClusterTests } from "./server/service.ts";
 import { UnfinishedTests } from "./server/unfinished.ts";
@@ -18,8 +17,6 @@ import { UnfinishedTests } from "./server/unfinished.ts";
 const SWEEP_MS = 30_000;
 
 export const clusterTestFeature: ServerFeature<{ readonly load: () => Promise<ClusterTests> }> = {
-  capabilities: [TEST_CAPABILITY],
-
   open(host) {
     const stopping = new AbortController();
     const unfinished = new UnfinishedTests(

@@ -21,8 +21,6 @@ import type { Leases } from "../../lease/leases.ts";
 export const haFeature: ServerFeature<
   { readonly ha: HaService; readonly fencing: FencingUseCases; readonly leases: Leases }
 > = {
-  capabilities: ["ha", "ha_tpm"],
-
   open(host) {
     const ha = host.resources.use(createHaService(host));
     const fencing = openFencing(host, ha);

@@ -8,15 +8,12 @@
  * the host that records the subject, because that has the latest minutes.
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
-import { HISTORY_CAPABILITY } from "./model/subjects.ts";
 import { addHistoryOperations } from "./routes/history.ts";
 import { HistoryService } from "./server/service.ts";
 
 const SAMPLE_MS = 15_000;
 
 export const historyFeature: ServerFeature<{ readonly history: HistoryService }> = {
-  capabilities: [HISTORY_CAPABILITY],
-
   open(host) {
     const history = new HistoryService(host);
     const { every, core: { inventory, hostUuid } } = host;

@@ -7,11 +7,9 @@
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { once } from "../../std/once.ts";
-import { addHostFactsOperations, CAPABILITY, type HostFactsService } from "./routes/facts.ts";
+import { addHostFactsOperations, type HostFactsService } from "./routes/facts.ts";
 
 export const hostFactsFeature: ServerFeature<HostFactsService> = {
-  capabilities: [CAPABILITY],
-
   open({ core, context }) {
     const reader = once(async () => (await import("./server/facts.ts")).hostFactsReader(core));
     const logs = () => import("./server/logs.ts");

@@ -10,7 +10,6 @@ import type { ServerFeature } from "../../daemon/feature.ts";
 import { VirtxError } from "../../model/error.ts";
 import { IMPORT_FIELD } from "../../model/storage/ova.ts";
 import { once } from "../../std/once.ts";
-import { IMPORTS_CAPABILITY, PROXMOX_CAPABILITY } from "./model/capability.ts";
 import { addLoginOperations, addPlanOperations } from "./routes/plans.ts";
 import { addGuestImports } from "./server/guest/hooks.ts";
 import type { ImportPlans } from "./server/import_plans.ts";
@@ -19,8 +18,6 @@ import { UnfinishedImports } from "./server/plans/unfinished.ts";
 const RETRY_MS = 15_000;
 
 export const importsFeature: ServerFeature<() => Promise<ImportPlans>> = {
-  capabilities: [IMPORTS_CAPABILITY, PROXMOX_CAPABILITY],
-
   open({ core, context, api, every, on }) {
     addGuestImports(core);
     const records = once(async () => (await import("./server/plans/records.ts")).openRecords(core.tree));

@@ -12,8 +12,6 @@ import { IsolationStatuses } from "./server/status.ts";
 const CHECK_MS = 15_000;
 
 export const isolationFeature: ServerFeature<IsolationStatuses> = {
-  capabilities: [],
-
   open({ core, context, every }) {
     const statuses = new IsolationStatuses({ ...core, health: context.health });
     every(CHECK_MS, "check the isolated VMs", () => statuses.reportAll());

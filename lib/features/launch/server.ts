@@ -13,8 +13,6 @@ import { once } from "../../std/once.ts";
 import { addLaunchOperations } from "./routes/launch.ts";
 
 export const launchFeature: ServerFeature<{ readonly host: FeatureHost; readonly stopping: AbortSignal }> = {
-  capabilities: [],
-
   open(host) {
     const stopping = new AbortController();
     host.on("stopping", () => stopping.abort(new VirtxError("shutting_down", msg`virtxd is stopping`)));

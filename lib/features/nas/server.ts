@@ -5,7 +5,6 @@
  * (server/units.ts), and its unit is the only record that a mount is ours.
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
-import { NFS_MOUNTS_CAPABILITY } from "../../model/cluster/capabilities.ts";
 import { once } from "../../std/once.ts";
 import { addMountOperations } from "./routes/steps.ts";
 import type { HostMounts } from "./server/host_mounts.ts";
@@ -13,8 +12,6 @@ import type { HostMounts } from "./server/host_mounts.ts";
 const RETRY_MS = 20_000;
 
 export const nasFeature: ServerFeature<() => Promise<HostMounts>> = {
-  capabilities: [NFS_MOUNTS_CAPABILITY],
-
   open({ core, context: { log }, apiPorts, api, every }) {
     const own = once(async () => new (await import("./server/host_mounts.ts")).HostMounts(core, log));
     apiPorts.nfsMounts = once(async () =>

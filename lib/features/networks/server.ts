@@ -11,14 +11,7 @@ import type { ServerFeature } from "../../daemon/feature.ts";
 import { asking } from "./routes/common.ts";
 import { addNetworkOperations } from "./routes/networks.ts";
 import { Networks } from "./server/networks.ts";
-import {
-  ADDRESS_SETS,
-  EXTRA_ADDRESSES,
-  FIREWALL_POLICIES,
-  FIREWALLS,
-  FORWARDS,
-  NETWORKS,
-} from "./server/objects.ts";
+import { ADDRESS_SETS, FIREWALLS, FORWARDS, NETWORKS } from "./server/objects.ts";
 import { Groups } from "./server/groups.ts";
 import { NetworkRoutes } from "./routes/common.ts";
 import { addAdoptionOperation } from "./routes/adoption.ts";
@@ -27,7 +20,6 @@ import { addForwardOperations } from "./routes/forwards.ts";
 import { networkAssociations } from "./server/associations.ts";
 
 export const networksFeature: ServerFeature<Networks> = {
-  capabilities: ["networks", FIREWALL_POLICIES, EXTRA_ADDRESSES],
   objectKinds: [
     { id: "NetworkObject", kind: NETWORKS, problemOf: (networks, name) => networks.whyNot(name) },
     { id: "FirewallObject", kind: FIREWALLS },

@@ -12,12 +12,10 @@
 import type { ServerFeature } from "../../daemon/feature.ts";
 import { addNotifyOperations } from "./routes/targets.ts";
 import { addMuteOperations } from "./routes/mutes.ts";
-import { MUTES_CAPABILITY } from "./schema/mutes.ts";
 import { NOTIFY_TARGETS, PROBLEM_MUTES } from "./server/objects.ts";
 import { type NotifyUseCases, openNotifications } from "./server/service.ts";
 
 export const notificationsFeature: ServerFeature<NotifyUseCases> = {
-  capabilities: ["notifications", MUTES_CAPABILITY],
   objectKinds: [{ id: "NotifyTargetObject", kind: NOTIFY_TARGETS }, {
     id: "ProblemMuteObject",
     kind: PROBLEM_MUTES,

@@ -20,11 +20,7 @@ import { DEPARTED_DEVICES } from "./schema/departures.ts";
 import { REMOTES, REPLICATIONS } from "./schema/objects.ts";
 import type { LazyReplicator, Replicator } from "./server/replicator.ts";
 import type { Status } from "./server/status.ts";
-import { FIRST_SWITCHOVER_CAPABILITY, LINKED_SERVERS_CAPABILITY } from "./model/settings.ts";
-import { CHECKED_VISITS_CAPABILITY } from "./model/sharing.ts";
 import { reportLeftCredentials } from "./server/sharing/left_credentials.ts";
-import { SOURCE_STATES_CAPABILITY } from "./model/source_state.ts";
-import { TRASH_CAPABILITY } from "./model/trash.ts";
 import { replicationAssociations } from "./server/associations.ts";
 import { isLoopback } from "../../daemon/value_types.ts";
 import { ownCapabilities } from "../../model/cluster/capabilities.ts";
@@ -34,15 +30,6 @@ const TICK_MS = 5_000;
 const VISITS_MS = 15_000;
 
 export const replicationFeature: ServerFeature<LazyReplicator> = {
-  capabilities: [
-    CHECKED_VISITS_CAPABILITY,
-    FIRST_SWITCHOVER_CAPABILITY,
-    LINKED_SERVERS_CAPABILITY,
-    "remote_bandwidth",
-    "replication",
-    SOURCE_STATES_CAPABILITY,
-    TRASH_CAPABILITY,
-  ],
   objectKinds: [{ id: "RemoteObject", kind: REMOTES }, { id: "ReplicationObject", kind: REPLICATIONS }],
 
   open(host) {
@@ -127,7 +114,7 @@ async function load({ core, context, apiPorts }: FeatureHost): Promise<Replicato
     health,
     fault,
     credentials,
-    capabilities: ownCapabilities(context.capabilities, { isSecured: credentials !== undefined }),
+    capabilities: ownCapabilities({ isSecured: credentials !== undefined }),
     apiPort: context.config.listen.find((address) => !isLoopback(address))?.port,
     apiPorts,
     registry: core.registry,

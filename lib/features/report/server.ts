@@ -8,7 +8,6 @@
 import type { ServerFeature } from "../../daemon/feature.ts";
 
 export const reportFeature: ServerFeature<void> = {
-  capabilities: [],
   open(host) {
     host.apiPorts.weeklySummary = async (signal) =>
       await (await import("./server/weekly_summary.ts")).weeklySummary(host, signal);

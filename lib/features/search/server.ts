@@ -7,11 +7,10 @@
  * in the user's name, so roles and scopes apply as they do there (server/objects.ts).
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
-import { addSearchOperations, CAPABILITY } from "./routes/search.ts";
+import { addSearchOperations } from "./routes/search.ts";
 import { HostSearch } from "./server/host_search.ts";
 
 export const searchFeature: ServerFeature<HostSearch> = {
-  capabilities: [CAPABILITY],
   open: ({ core }) => new HostSearch(core.monitor),
   addRoutes: addSearchOperations,
 };

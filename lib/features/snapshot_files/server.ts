@@ -11,8 +11,6 @@ import { once } from "../../std/once.ts";
 import { addSnapshotFileOperations, type LazyBrowsing } from "./routes/files.ts";
 
 export const snapshotFilesFeature: ServerFeature<LazyBrowsing> = {
-  capabilities: [],
-
   open: ({ core: { hostUuid, inventory, storage, vms }, context: { directories } }) =>
     once(async () =>
       new (await import("./server/browsing.ts")).SnapshotBrowsing({

@@ -20,7 +20,6 @@ import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.t
 const CAPABILITY = "snapshot_jobs";
 
 export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<StoredJob | undefined> }> = {
-  capabilities: [CAPABILITY],
   objectKinds: [{ id: "SnapshotJobObject", kind: SNAPSHOT_JOBS }],
 
   open(host) {

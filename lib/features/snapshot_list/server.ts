@@ -7,12 +7,10 @@
  * (server/host_snapshots.ts).
  */
 import type { ServerFeature } from "../../daemon/feature.ts";
-import { addSnapshotListOperations, CAPABILITY } from "./routes/snapshots.ts";
+import { addSnapshotListOperations } from "./routes/snapshots.ts";
 import { HostSnapshots } from "./server/host_snapshots.ts";
 
 export const snapshotListFeature: ServerFeature<HostSnapshots> = {
-  capabilities: [CAPABILITY],
-
   open({ core: { monitor, storage }, context: { log }, resources }) {
     const physicalMiB = (file: string): Promise<number> => storage.layers.physicalMiB(file);
     return resources.use(new HostSnapshots({ monitor, physicalMiB, log }));

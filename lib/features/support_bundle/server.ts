@@ -11,8 +11,6 @@ import { addSupportOperation } from "./routes/support.ts";
 import { errorMessage } from "../../model/error.ts";
 
 export const supportBundleFeature: ServerFeature<{ readonly collect: () => Promise<HostSupport> }> = {
-  capabilities: [],
-
   open(host) {
     // Requests share a run, so that a host in trouble does not get one doctor for each.
     let running: Promise<HostSupport> | undefined;

@@ -18,8 +18,6 @@ import { Teams } from "./server/teams.ts";
 const CAPABILITY = "teams";
 
 export const teamsFeature: ServerFeature<() => Teams> = {
-  capabilities: [CAPABILITY],
-
   open({ core, context: { clock, log }, api, apiPorts }) {
     const lists = once(() => core.kinds.of(CLAIM_LISTS));
     const claims = once(async () => {

@@ -13,8 +13,6 @@ import { addTunnelOperations } from "./routes/tunnels.ts";
 import type { Tunnels } from "./server/tunnels.ts";
 
 export const tunnelsFeature: ServerFeature<() => Promise<Tunnels>> = {
-  capabilities: [],
-
   open({ core, apiPorts }) {
     const load = once(async () => new (await import("./server/tunnels.ts")).Tunnels(core));
     apiPorts.guestPorts = {

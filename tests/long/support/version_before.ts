@@ -1,16 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { PREVIOUS_VERSION } from "../../../lib/model/cluster/previous_release.ts";
 import { buildIn, checkOut } from "../../../scripts/checkout.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 
-/**
- * The last commit of the version before, with which hosts of this version have to get along while a cluster
- * is upgraded.
- */
-const COMMIT = "942f555";
 const CACHE = `${ROOT}/.lab/cache`;
 
-/** The release that shares a cluster with this version in CI. */
-export const PREVIOUS_RELEASE = { version: "0.6.0", commit: "e482d40f7" } as const;
+/** The only release that can share a cluster with this version. */
+export const PREVIOUS_RELEASE = { version: PREVIOUS_VERSION, commit: "d52a01538" } as const;
 
 /**
  * The executable of the version before, built from the history of this checkout; it is kept for the next
@@ -18,7 +14,7 @@ export const PREVIOUS_RELEASE = { version: "0.6.0", commit: "e482d40f7" } as con
  * @param commit of another release
  * @throws as checkOut
  */
-export async function versionBefore(commit: string = COMMIT): Promise<string> {
+export async function versionBefore(commit: string = PREVIOUS_RELEASE.commit): Promise<string> {
   const executable = `${CACHE}/virtxd-${commit}`;
   await Deno.mkdir(CACHE, { recursive: true });
   // Tests that run side by side may need the same version. The second waits for the first one's build.

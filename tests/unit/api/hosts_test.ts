@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { ownCapabilities } from "../../../lib/model/cluster/capabilities.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { AccessHosts } from "../access/support/access_hosts.ts";
@@ -111,33 +112,12 @@ Deno.test("a secure cluster tells which hosts of an earlier version do not sign 
 });
 
 Deno.test("hosts are listed with their capabilities", async () => {
-  await using cluster = await ApiCluster.start(2, () => ({ capabilities: ["sample"] }));
+  await using cluster = await ApiCluster.start(2);
   const { send, uuid } = cluster.host(0);
   const { items } = await (await send("GET", "/hosts")).json();
   const listed = (host: string) =>
     items.find((item: { uuid: string }) => item.uuid === host).fields.capabilities;
-  assert.deepEqual(listed(uuid), [
-    "attended_reboot",
-    "backup_pools",
-    "cold_copies",
-    "cordon",
-    "cpu_threads",
-    "fs_freeze",
-    "guest_firmware",
-    "host_offer",
-    "host_watch",
-    "ide_disks",
-    "isolation",
-    "kept_disks",
-    "large_objects",
-    "message_fields",
-    "ordered_batches",
-    "ownership_records",
-    "retained_disks",
-    "sample",
-    "skip_backup",
-    "user_data",
-  ]);
+  assert.deepEqual(listed(uuid), [...ownCapabilities({ isSecured: false })]);
   assert.deepEqual(listed(cluster.host(1).uuid), ["backup_pools", "ownership_records"]);
   assert.deepEqual((await (await send("GET", `/hosts/${uuid}`)).json()).capabilities, listed(uuid));
 });

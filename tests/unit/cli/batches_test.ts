@@ -130,7 +130,7 @@ Deno.test("Ctrl-C pauses a batch, and the answer decides what becomes of it", as
     (signal, listener) => void signals.set(signal, listener),
   );
   for (const [answer, code, starts] of [["g", 0, 3], ["w", 130, 1], ["c", 130, 1], ["l", 130, 1]] as const) {
-    const { app, vms, operations } = apiFixture({ capabilities: [] });
+    const { app, vms, operations } = apiFixture();
     for (const name of ["a", "b", "c"]) await vms.create({ vmdef: { ...SMALL_VMDEF, name }, host: "" });
     const gate = Promise.withResolvers<void>();
     vms.gate = gate.promise;

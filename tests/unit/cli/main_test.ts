@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { ownCapabilities } from "../../../lib/model/cluster/capabilities.ts";
 import project from "../../../deno.json" with { type: "json" };
 import type { ApiOptions } from "../../../lib/api/app.ts";
 import { Listeners } from "../../../lib/api/listeners/listen.ts";
@@ -133,37 +134,13 @@ Deno.test("pools of files are shown with what is wrong, and the list of VMs says
 
 Deno.test("host get shows the host's capabilities", async () => {
   await using home = await TempDir.create();
-  await using cluster = await ApiCluster.start(1, () => ({ capabilities: ["ha", "sample"] }));
+  await using cluster = await ApiCluster.start(1);
   const virtx = clientOf(cluster.host(0).url, home.path);
   const { stdout } = await virtx("host get virt1");
-  assert.match(
-    stdout,
-    /^Capabilities +attended_reboot\s+backup_pools\s+cold_copies\s+cordon\s+cpu_threads\s+fs_freeze\s+guest_firmware\s+ha\s+host_offer\s+host_watch\s+ide_disks\s+isolation\s+kept_disks\s+large_objects\s+message_fields\s+ordered_batches\s+ownership_records\s+retained_disks\s+sample\s+skip_backup\s+user_data$/m,
-  );
+  const names = [...ownCapabilities({ isSecured: false })];
+  assert.match(stdout, new RegExp(`^Capabilities +${names.join("\\s+")}$`, "m"));
   const { capabilities } = JSON.parse((await virtx("host get virt1 -o json")).stdout);
-  assert.deepEqual(capabilities, [
-    "attended_reboot",
-    "backup_pools",
-    "cold_copies",
-    "cordon",
-    "cpu_threads",
-    "fs_freeze",
-    "guest_firmware",
-    "ha",
-    "host_offer",
-    "host_watch",
-    "ide_disks",
-    "isolation",
-    "kept_disks",
-    "large_objects",
-    "message_fields",
-    "ordered_batches",
-    "ownership_records",
-    "retained_disks",
-    "sample",
-    "skip_backup",
-    "user_data",
-  ]);
+  assert.deepEqual(capabilities, names);
 });
 
 Deno.test("the status of a cluster says what does not hold until all hosts are upgraded", async () => {

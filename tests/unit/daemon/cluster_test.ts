@@ -29,7 +29,6 @@ async function open(
   const context = {
     config: { ...DEFAULTS, ...config },
     version: "1.2.3",
-    capabilities: [],
     directories: new Directories(directory),
     credentials: undefined,
     clock: systemClock,

@@ -14,7 +14,7 @@ import { allWarnings } from "../../../model/message.ts";
 import type { Directories, DirectoryChange } from "../server/directories.ts";
 
 /** Hosts without it cannot follow a backup chain across a change of a disk's path. */
-export const CAPABILITY = "adoption";
+const CAPABILITY = "adoption";
 
 function checkedText(
   description: string,

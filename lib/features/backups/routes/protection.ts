@@ -10,7 +10,7 @@ import * as z from "../../../wire/zod.ts";
 import type { LazyBackups } from "../server/use_cases.ts";
 
 /** The retention of a host without it would delete a protected backup. */
-export const PROTECTION_CAPABILITY = "backup_protection";
+const PROTECTION_CAPABILITY = "backup_protection";
 
 const BackupLabelsSchema = z.strictObject({
   protected: flag("Exempt it from retention, and refuse to delete it").optional(),

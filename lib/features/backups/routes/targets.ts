@@ -22,7 +22,7 @@ import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
 import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
 /** An older host would prune a target without extending its locks. */
-export const LOCKS_CAPABILITY = "backup_locks";
+const LOCKS_CAPABILITY = "backup_locks";
 
 interface OffsiteUseCases extends BackupObjects {
   readonly offsite: () => Promise<Offsite>;

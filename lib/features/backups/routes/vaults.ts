@@ -15,9 +15,9 @@ import type { VaultService } from "../server/vault/service.ts";
 import type { Vaults } from "../server/vault/vaults.ts";
 
 /** A host without it would fold pulled backups into ordinary ones, and restore them without asking. */
-export const VAULTS_CAPABILITY = "vaults";
+const VAULTS_CAPABILITY = "vaults";
 /** A host without it would pull all VMs, and drop the choice when it changes a source. */
-export const VAULT_SELECTION_CAPABILITY = "vault_selection";
+const VAULT_SELECTION_CAPABILITY = "vault_selection";
 
 /** Operations on the vaults of this cluster, and on the sources of this vault. */
 export function addVaultOperations(

@@ -8,7 +8,7 @@ import * as z from "../../../wire/zod.ts";
 import { BOTTLENECK_KINDS } from "../server/findings.ts";
 import type { Bottlenecks } from "../server/service.ts";
 
-export const CAPABILITY = "bottlenecks";
+const CAPABILITY = "bottlenecks";
 
 const CPU_WAIT = "The percentage of the time in which its worst vCPU was ready, but had no host CPU";
 

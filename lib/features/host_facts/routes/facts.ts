@@ -10,7 +10,7 @@ import { DEFAULT_LOG_LINES } from "../model/logs.ts";
 import { DaemonLogQuery, HostFactsSchema, LogTailSchema, QemuLogQuery } from "../schema/facts.ts";
 import type { LogFilter } from "../server/logs.ts";
 
-export const CAPABILITY = "host_facts";
+const CAPABILITY = "host_facts";
 
 export interface HostFactsService {
   facts(): Promise<HostFacts>;

@@ -20,7 +20,7 @@ import { isAddressLike, QUERY_MAX, type SearchWord, wordsOfQuery } from "../mode
 import type { HostSearch } from "../server/host_search.ts";
 import { searchableObjects } from "../server/objects.ts";
 
-export const CAPABILITY = "search";
+const CAPABILITY = "search";
 
 const DEFAULT_LIMIT = 50;
 

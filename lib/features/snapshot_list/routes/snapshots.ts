@@ -9,7 +9,7 @@ import { flag, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { HostSnapshots, SnapshotFilter } from "../server/host_snapshots.ts";
 
-export const CAPABILITY = "snapshot_list";
+const CAPABILITY = "snapshot_list";
 
 const Query = z.strictObject({
   name: text("Only the snapshots with this name").regex(LABEL, LABEL_RULE).optional(),

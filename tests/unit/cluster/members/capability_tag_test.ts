@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import * as fc from "fast-check";
 import { capabilityTag, CapabilityTagReader } from "../../../../lib/cluster/members/capability_tag.ts";
-import { SERVER_FEATURES } from "../../../../lib/features/server.ts";
 import { ownCapabilities } from "../../../../lib/model/cluster/capabilities.ts";
 import { NUMBERED_CAPABILITIES } from "../../../../lib/model/cluster/numbered_capabilities.ts";
 
@@ -28,16 +27,14 @@ function readByOlderHost(tag: string) {
   return KNOWN_TO_0_6.filter((name) => fields.includes(hash(name)));
 }
 
-const ofFeatures = SERVER_FEATURES.flatMap(({ capabilities }) => capabilities ?? []);
-
 Deno.test("a host of 0.4 to 0.6 finds all the names that it knows in this release's tag", () => {
-  const tag = capabilityTag(ownCapabilities(ofFeatures, { isSecured: true }), RELEASE);
+  const tag = capabilityTag(ownCapabilities({ isSecured: true }), RELEASE);
   assert.equal(KNOWN_TO_0_6.length, 52);
   assert.deepEqual(readByOlderHost(tag), KNOWN_TO_0_6);
 });
 
 Deno.test("the numbered capabilities are all those since 0.7.0 that every host has", () => {
-  const newer = ownCapabilities(ofFeatures, { isSecured: false }).difference(new Set(KNOWN_TO_0_6));
+  const newer = ownCapabilities({ isSecured: false }).difference(new Set(KNOWN_TO_0_6));
   assert.deepEqual(NUMBERED_CAPABILITIES.toSorted(), [...newer]);
 });
 

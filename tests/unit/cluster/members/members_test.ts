@@ -2,9 +2,7 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { pack } from "msgpackr/pack";
-import { LISTED_CAPABILITIES_MAX } from "../../../../lib/cluster/members/capability_tag.ts";
-import { CORE_CAPABILITIES } from "../../../../lib/model/cluster/capabilities.ts";
-import { NUMBERED_CAPABILITIES } from "../../../../lib/model/cluster/numbered_capabilities.ts";
+import { ownCapabilities } from "../../../../lib/model/cluster/capabilities.ts";
 import {
   type HostMember,
   Members,
@@ -227,74 +225,29 @@ Deno.test("a host whose agent is started anew has failed until it has its tags a
   assert.deepEqual(told(members.update([bare])), []);
 });
 
-function announcing(capabilities: readonly string[]): Readonly<Record<string, string>> {
-  return ownTags("host", A, { apiPort: 80, version: "0.4.0", capabilities }, undefined);
+function capabilitiesIn(tags: Readonly<Record<string, string>>) {
+  const members = new Members(silentLogger);
+  members.replace([member("virt1", A, { tags: new Map(Object.entries(tags)) })]);
+  return members.host(A)?.peer.capabilities;
 }
-
-function withTags(tags: Readonly<Record<string, string>>): Member {
-  return member("virt1", A, { tags: new Map(Object.entries({ uuid: A, ...tags })) });
-}
-
-function capabilitiesIn(tags: Readonly<Record<string, string>>, known: readonly string[] = []): string {
-  const members = new Members(silentLogger, known);
-  members.replace([withTags(tags)]);
-  const names = [...members.host(A)?.peer.capabilities ?? ["no host"]];
-  return names.filter((name) => !NUMBERED_CAPABILITIES.includes(name)).join(" ");
-}
-
-Deno.test("a host has the capabilities that it announces, as far as the reader knows them", () => {
-  assert.equal(
-    announcing(["ha", ...NUMBERED_CAPABILITIES]).caps?.replace(/\.\d{3}/, ""),
-    "yyPYDC61YKKmKLMN5IML2njNsQ_98_RXhpOH2CEpBzBZNiTTajpE7hkC2HggNebGinpOXRRdoB0WMnna",
-  );
-  assert.equal(
-    capabilitiesIn(announcing(["sample", "future"]), ["sample", "ha"]),
-    "attended_reboot backup_pools cold_copies cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks sample skip_backup user_data",
-  );
-  const members = new Members(silentLogger, ["one", "two"]);
-  members.replace([withTags(announcing(["one"]))]);
-  assert.equal(members.update([withTags(announcing(["one"]))]).length, 0);
-  assert.equal(members.update([withTags(announcing(["two"]))]).length, 1);
-  assert.throws(() => announcing(["name_1072", "name_1489"]), /have the same hash/);
-});
-
-Deno.test("the capabilities of older releases follow from their tags, also after a downgrade", () => {
-  assert.equal(capabilitiesIn({}), "");
-  assert.equal(capabilitiesIn({ virtxd: "1" }), "");
-  assert.equal(
-    capabilitiesIn({ virtxd: "2", ha: "1", signs: "1" }),
-    "ha host_watch ownership_records signed_definitions",
-  );
-  const third = "backup_jobs ha ha_tpm host_watch networks notifications ownership_records";
-  assert.equal(capabilitiesIn({ virtxd: "2", ha: "2", ca: "1" }), `${third} shared_ca`);
-  assert.equal(capabilitiesIn({ ...announcing(["sample"]), version: "0.3.0" }, ["sample"]), third);
-});
 
 Deno.test("unknown text in the tag gives a host no capability", async () => {
-  const tags = announcing([]);
+  const tags = ownTags("host", A, { apiPort: 80, version: "0.8.0" }, undefined);
   const property = fc.property(fc.string({ unit: "binary" }), (text) => {
-    assert.equal(
-      capabilitiesIn({ ...tags, caps: tags.caps + text }, ["ha"]),
-      "attended_reboot backup_pools cold_copies cordon cpu_threads fs_freeze guest_firmware host_watch ide_disks isolation kept_disks large_objects message_fields ordered_batches ownership_records retained_disks skip_backup user_data",
-    );
+    const found = capabilitiesIn({ ...tags, caps: tags.caps + text });
+    assert.deepEqual(found, ownCapabilities({ isSecured: false }));
   });
   await fc.assert(property, { seed: 1 });
 });
 
-Deno.test("the most capabilities fit into Serf's 512 bytes, beside the longest other tags", () => {
-  const ofCore = CORE_CAPABILITIES.filter(({ name }) => !NUMBERED_CAPABILITIES.includes(name));
-  const length = LISTED_CAPABILITIES_MAX - ofCore.length;
-  const listed = Array.from({ length }, (_, at) => `a_capability_with_a_long_name_${at}`);
-  const capabilities = [...listed, ...NUMBERED_CAPABILITIES];
+Deno.test("all capabilities fit into Serf's 512 bytes, beside the longest other tags", () => {
   const longest = { apiPort: 65535, hostPort: 65535, isSigner: true, expired: 1e13, version: "v".repeat(50) };
-  const tags = ownTags("host", A, { ...longest, capabilities }, B);
+  const tags = ownTags("host", A, longest, B);
   assert.deepEqual(Object.values(TAGS).filter((name) => !(name in tags)), [TAGS.twin]);
   // Serf adds a magic byte, and its MessagePack has no str 8: long strings take one byte more.
   const long = Object.values(tags).filter(({ length }) => length >= 32);
   assert.ok(1 + pack(tags).length + long.length <= 512);
-  assert.equal(capabilitiesIn(tags, capabilities).split(" ").length, LISTED_CAPABILITIES_MAX);
-  const tooMany = { ...longest, capabilities: [...capabilities, "another"] };
-  assert.throws(() => ownTags("host", A, tooMany, B), /63 capabilities, not 64/);
+  assert.deepEqual(capabilitiesIn(tags), ownCapabilities({ isSecured: true }));
 });
 
 Deno.test("the former name of a renamed host does not hide its failure", () => {
