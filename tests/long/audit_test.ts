@@ -4,9 +4,6 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
-import { versionBefore } from "./support/version_before.ts";
-
-const RELEASE_0_4 = "425db95c";
 
 Deno.test("changes are guarded and recorded across hosts, and shown in the web UI", async (t) => {
   await using lab = await pageLab(2, true);
@@ -97,14 +94,9 @@ Deno.test("changes are guarded and recorded across hosts, and shown in the web U
     await cli.must("virtx vm kill live --yes");
   });
 
-  await t.step("a host of 0.4.0 verifies and continues the log", async () => {
-    // A host that stops copies its last entries.
+  await t.step("a host that stops copies its last entries, and continues its log afterwards", async () => {
     cluster.daemon(2).process.kill("SIGTERM");
     await cluster.daemon(2).process.status;
-    await cluster.startDaemon(2, { executable: await versionBefore(RELEASE_0_4) });
-    await cli.must("virtx vm create old --host virt2 --memory 64MiB --disk size=1MiB");
-    await cli.shows("virtx audit --check --vm w4", /virt2 .* delete /);
-    assert.match((await cli.sh("virtx audit --name w4")).stderr, /virt2 is missing: its version lacks/);
     await cluster.startDaemon(2);
     await cli.shows("virtx audit --check --vm w4", /virt2 .* delete +w4/);
   });

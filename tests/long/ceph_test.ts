@@ -6,12 +6,10 @@ import { Ceph, DATA_POOL, RBD } from "../../scripts/lab/ceph.ts";
 import { partition } from "../../scripts/lab/faults/packets.ts";
 import { freeze } from "../../scripts/lab/faults/processes.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
-import { CliHost } from "../lab/support/cli_host.ts";
 import { eventually, untilShown } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { versionBefore } from "./support/version_before.ts";
 
 Deno.test("disks on Ceph", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
@@ -215,32 +213,6 @@ Deno.test("disks on Ceph", async (t) => {
     }
     await problem(/disk_unfenced/, false);
     await virtx(`vm kill ${vm} --yes`);
-  });
-
-  await t.step("a host of the release before RBD starts and damages nothing", async () => {
-    const vm = await desk.create("new", "--start"), old = lab.host(2);
-    await desk.write(1, vm, 10);
-    await desk.create("trashed");
-    await virtx("snapshot create new one", "vm delete trashed --storage --yes");
-    // Its libvirt would never have got the key.
-    await old.exec([
-      "sh",
-      "-c",
-      "virsh -q secret-list | while read id _; do virsh secret-undefine $id; done",
-    ]);
-    await cluster.startDaemon(2, { executable: await versionBefore("db10169b") });
-    await untilJoined(cluster);
-    const there = await CliHost.set(cluster, 2);
-    await there.must("virtx vm list && virtx storage list && virtx trash list");
-    await desk.refuses("virtx vm migrate new --host virt2", /virt2/);
-    await virtx("vm kill new --yes");
-    await desk.refuses("virtx vm migrate new --host virt2", /virt2/);
-    await virtx("trash restore trashed", "vm start new");
-    await desk.has("new.disk0", 10);
-    // As after a take-over or a downgrade: it has the VM "move".
-    assert.match((await there.sh("virtx vm start move")).stderr, /secret/i);
-    await there.must("virtx vm delete move --storage --now --yes");
-    await desk.has("moved", 3);
   });
 });
 

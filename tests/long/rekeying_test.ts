@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { installedGnutls, rekeysSafely } from "../../lib/libvirt/migration/gnutls.ts";
-import { MigrationState, Runstate } from "../../lib/model/enums.ts";
 import type { LabHost } from "../../scripts/lab/host.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
@@ -13,14 +12,11 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { run } from "../support/run.ts";
 import { Scribbler } from "./support/scribbler.ts";
-import { versionBefore } from "./support/version_before.ts";
 
 const LIBRARY = "/usr/lib/x86_64-linux-gnu/libgnutls.so.30";
 /** New keys after 128 MiB on the main connection, and after 256 MiB on a parallel one. */
 const RECORDS = 2 ** 16;
 const CURRENT = { env: { VIRTX_TEST_REKEY_RECORDS: String(RECORDS) } };
-/** The last release that sent all memory on the main connection. */
-const UNPROTECTED = "b9548cb0";
 const SMALL = { memoryMiB: 64, restTicks: 2 };
 const POOL = "/vms/ds/local";
 const ignore = Deno.build.arch !== "x86_64" || rekeysSafely(installedGnutls(), Infinity);
@@ -40,10 +36,9 @@ async function renewKeysAfter(host: LabHost, records: number): Promise<void> {
 
 Deno.test("new TLS keys crash no migrating guest", { ignore }, async (t) => {
   const step = dependentSteps(t);
-  const earlier = { executable: await versionBefore(UNPROTECTED) };
   await using lab = await TestLab.up({ hosts: 2 });
   for (const n of [1, 2]) await renewKeysAfter(lab.host(n), RECORDS);
-  await using cluster = await LabCluster.start(lab, earlier);
+  await using cluster = await LabCluster.start(lab, CURRENT);
   const cli = await CliHost.set(cluster, 1);
   const guest = await Scribbler.define(cli, "small", SMALL);
   /** Migrates until any connection has had new keys. */
@@ -53,36 +48,16 @@ Deno.test("new TLS keys crash no migrating guest", { ignore }, async (t) => {
     await guest.letGo(from);
   };
 
-  await step("they do between two hosts with an earlier virtxd", async () => {
+  await step("a migration has no limit, with or without a wish for parallel connections", async () => {
     await guest.start();
     await guest.worksOn(1);
-    await migrateFar(1);
-    assert.equal((await guest.ended()).state, MigrationState.failed);
-    await cluster.daemon(1).until(guest.vm, Runstate.crashed);
-    await guest.start();
-    await guest.worksOn(1);
-  });
-
-  await step("the target aborts a migration from such a host in time", async () => {
-    await cluster.startDaemon(2, CURRENT);
-    await guest.begin(2, { bandwidth: 12, convergence: [] });
-    assert.equal((await guest.ended()).state, MigrationState.failed);
-    await cluster.daemon(2).says("could crash the guest");
-    await guest.worksOn(1);
-  });
-
-  await step("but not one with a parallel connection", async () => {
     await migrateFar(1, 1);
     await guest.arrivesOn(2);
-  });
-
-  await step("a migration to such a host has no limit", async () => {
     await migrateFar(2);
     await guest.arrivesOn(1);
   });
 
   await step("nor has a drain", async () => {
-    await cluster.startDaemon(1, CURRENT);
     await cli.must("virtx host drain virt1 --bandwidth 16MiB");
     await guest.worksOn(2);
     assert.ok((await guest.info(2)).progress.transferred > 128);

@@ -8,13 +8,11 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { ALERTS, promtool } from "./support/prometheus.ts";
-import { versionBefore } from "./support/version_before.ts";
 
 const CREATE = "virtx vm create --cpu-model maximum --memory 128MiB -q";
 const OTHER = "/vms/ds/other", LOCAL = "/vms/ds/local";
 
 Deno.test("restores on bad days", async (t) => {
-  const before = { executable: await versionBefore("db10169b") };
   await using lab = await TestLab.up({ hosts: 2 });
   for (const [n, pool] of [[1, OTHER], [2, LOCAL]] as const) {
     await lab.host(n).exec([
@@ -107,49 +105,15 @@ Deno.test("restores on bad days", async (t) => {
     await must([await promtool(), "test", "rules", dir.at("test.yml")]);
   });
 
-  await cluster.startDaemon(2, before);
-  await cluster.complete();
-
-  await t.step("both versions back up one VM, and the older one restores each chain", async () => {
-    const backUp = async (flag = ""): Promise<void> => {
-      await vm.write();
-      await vm.must(`vm backup ${flag}`);
-    };
-    const restoreOnOlder = async (): Promise<void> => {
-      await two.must("virtx backup restore known --name copy --host virt2");
-      await cluster.agreed();
-      await Object.assign(await vm.copy("copy"), { at: 2 }).check("by the older version");
-      await remove("copy");
-    };
-    await backUp("--full");
-    await vm.migrate();
-    await backUp();
-    await restoreOnOlder();
-    // That version records no disk IDs, and an increment is never paired with its base by path.
-    await vm.migrate();
-    await backUp();
-    await backUp();
-    const backups = (await vm.backups()).slice(-4);
-    const chain = backups.map(({ disks, checksums }) => [!!disks[0]?.parent, checksums]);
-    assert.deepEqual(chain, [[false, true], [true, false], [false, true], [true, true]]);
-    assert.equal(backups[2]?.disks[0]?.why, "there is no backup to build on");
-    await vm.must("backup verify");
-    await restoreOnOlder();
-  });
-
-  await t.step("a deleted VM can go to an older host, but prefers an upgraded one", async () => {
+  await t.step("a deleted VM comes back as itself, on another host", async () => {
+    await vm.write();
+    await vm.must("vm backup");
     await remove("known");
-    assert.match(await one.must("virtx backup restore known --host virt2 --start 2>&1"), /is not upgraded/);
+    await one.must("virtx backup restore known --host virt2 --start");
     await cluster.agreed();
-    await Object.assign(await vm.copy("known"), { at: 2 }).check("on the older host");
+    await Object.assign(await vm.copy("known"), { at: 2 }).check("on another host");
     await remove("known");
-    await one.must("virtx vm create --name ballast --host virt1 --memory 2GiB --disk size=1MiB");
-    await one.must("virtx backup restore known");
-    await vm.check("as itself");
   });
-
-  await cluster.startDaemon(2);
-  await cluster.complete();
 
   await t.step("a host dies with its local pool", async () => {
     for (const name of ["listed", "dropped"]) {

@@ -1,15 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { until } from "../../scripts/lab/until.ts";
 import { CliHost, DESK } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { versionBefore } from "./support/version_before.ts";
 
-const PATIENCE_MS = 45_000;
-
-Deno.test("grants and disk quotas hold across hosts and versions", async (t) => {
-  const release = { executable: await versionBefore("425db95c") };
+Deno.test("grants and disk quotas hold across hosts", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const cli = await CliHost.set(cluster);
@@ -51,26 +46,5 @@ Deno.test("grants and disk quotas hold across hosts and versions", async (t) => 
     );
     await cli.must(`${team} vm backup db`);
     await cli.must(`${team} backup delete db --all --yes`);
-  });
-
-  await t.step("0.4.0 rejects a granted token, and no grant is made beside it", async () => {
-    await cli.must("virtx token create plain --role operator --vms 'x*' --net none >plain");
-    await cli.must("virtx token create old --role operator --vms 'x*' --private --file-restore no >old");
-    await cluster.startDaemon(2, release);
-    await cluster.complete();
-    const status = (file: string): Promise<string> =>
-      cli.must(
-        `curl -sk -o /dev/null -w '%{http_code}' --oauth2-bearer $(cat ${file}) https://virt2:8080/vms`,
-      );
-    await until(
-      "virt2 to know the tokens",
-      async () => await status("old") === "200" || undefined,
-      PATIENCE_MS,
-    );
-    assert.deepEqual([await status("token"), await status("plain")], ["401", "401"]);
-    const isRefused = async () =>
-      /"virt2" is upgraded/.test(await errorOf("virtx token update plain --net none"));
-    await until("virt1 to refuse a grant", async () => await isRefused() || undefined, PATIENCE_MS, 1_000);
-    assert.match(await errorOf(`${team} vm backup db`), /quota/);
   });
 });

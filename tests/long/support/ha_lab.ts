@@ -89,12 +89,6 @@ export class HaLab implements AsyncDisposable {
     await this.settled();
   }
 
-  /** Restarts the daemon of a host as another version. */
-  async runVersion(n: number, executable: string): Promise<void> {
-    await this.cluster.startDaemon(n, { ...this.#options, executable });
-    await this.settled();
-  }
-
   /** The storage of a host hangs until the result is disposed. */
   hang(n: number): Disposable {
     const storage = this.#storages.get(n);

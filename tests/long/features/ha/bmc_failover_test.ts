@@ -10,10 +10,7 @@ import { DEFAULT_TIMING, untilWatching, worstFailover } from "../../support/bmc_
 import { cutOff, restarts, runsOn } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { fenceAll } from "../../support/lab_bmc.ts";
-import { versionBefore } from "../../support/version_before.ts";
 
-/** The last release without heartbeats. */
-const RELEASE = "b9548cb0";
 /** The shortest time from a fault until the lease fails. */
 const TOLERATED_S = failingAfterS(DEFAULT_TIMING) - 2 * DEFAULT_TIMING.ioTimeoutS;
 
@@ -74,16 +71,4 @@ Deno.test("a BMC fences a silent host long before its lease fails, and never a h
   });
 
   await round("a dead host", 0, async () => requireEarly(await worstFailover(ha, "dead")));
-
-  await ha.runVersion(await ha.hostOf(), await versionBefore(RELEASE));
-  await round("a host of an earlier release keeps its power until its lease fails", 1, async (n) => {
-    const other = await CliHost.set(ha.cluster, 3 - n);
-    await other.shows("virtx ha status", /about 107 s: no usable heartbeat/);
-    // If it hung altogether, its watchdog would reset it first.
-    await ha.forgetTroubles();
-    await using _cut = await cutOff(ha, n);
-    const seconds = await restarts(ha, () => void ha.hang(n));
-    print(`back after ${seconds.toFixed(1)} s\n`);
-    assert.ok(seconds > TOLERATED_S);
-  });
 });

@@ -1,25 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Who is restarted first, and where, while a host of the version before is in the cluster. */
+/** Who is restarted first, and where. */
 import assert from "node:assert/strict";
 import { labHasFixedFireTimeout, withFireTimeout } from "../../../../scripts/lab/sanlock.ts";
-import { until } from "../../../../scripts/lab/until.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
-import { HA_PATIENCE_MS, untilShown } from "../../../lab/support/ha_status.ts";
+import { untilShown } from "../../../lab/support/ha_status.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../../lab/support/leased_lab.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
-import { versionBefore } from "../../support/version_before.ts";
 
 const POLICIES = { low: "--order 2", high: "--order 2 --priority 10", first: "--order 1" };
 
-Deno.test("restarts follow priority and order, are told as events, and avoid an earlier version", async () => {
-  const executable = await versionBefore();
+Deno.test("restarts follow priority and order, and are told as events", async () => {
   const prepare = withFireTimeout(await labHasFixedFireTimeout() ? 60 : 10);
-  await using lab = await TestLab.up({ hosts: 3, watchdog: true, certified: false, prepare });
-  await using cluster = await LabCluster.start(lab, { executable });
-  for (const n of [1, 2]) await cluster.startDaemon(n, { args: ["--lease-io-timeout", "2"] });
-  await untilJoined(cluster, [1, 2]);
-  await cluster.complete();
+  await using lab = await TestLab.up({ hosts: 2, watchdog: true, certified: false, prepare });
+  await using cluster = await LabCluster.start(lab, { args: ["--lease-io-timeout", "2"] });
+  await untilJoined(cluster);
   const two = await CliHost.set(cluster, 2);
   const uuids: Record<string, string> = {};
   for (const [name, policy] of Object.entries(POLICIES)) {
@@ -47,7 +42,4 @@ Deno.test("restarts follow priority and order, are told as events, and avoid an 
   assert.deepEqual(restarted.map((line) => [first, high].findIndex((vm) => line.includes(vm))), [0, 1]);
   await two.shows("cat events", /host virt1 is suspect.*host virt1 is dead.*vm high is running/s);
   await two.shows("cat events", /vm low is blocked/);
-  assert.equal((await lab.host(3).exec(["virsh", "list", "--all", "--uuid"])).trim(), "");
-  const isKnown = async () => (await cluster.vm(3, high))?.host === cluster.uuid(2) || undefined;
-  await until("the earlier version to know where the VM runs", isKnown, HA_PATIENCE_MS);
 });

@@ -11,7 +11,6 @@ import { pageLab, sees } from "../../../lab/support/page_lab.ts";
 import { SERVER_SYSFS } from "../../../support/server_sysfs.ts";
 import { CREATE } from "../../support/desk.ts";
 import { SandboxedDaemon, UNITS } from "../../support/sandboxed_daemon.ts";
-import { versionBefore } from "../../support/version_before.ts";
 
 const PATIENCE_MS = 45_000;
 const JOURNALD = "mount -t cgroup2 -o ro none /sys/fs/cgroup; exec /lib/systemd/systemd-journald";
@@ -182,19 +181,5 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
     await ui.press("Create VM");
     await sees(page, "cad was created");
     assert.deepEqual((await lab.vm("cad")).def.mappings?.toSorted(), ["gpu", "key"]);
-  });
-
-  await ui.job("a host of 0.4.0 says so, and its mappings are typed in", "/ui/hosts", async () => {
-    await cluster.startDaemon(2, { executable: await versionBefore("425db95c") });
-    await factsWhen(({ unknown }) => unknown[0]?.reason.includes("newer version"));
-    await page.goto(path);
-    await sees(page, "needs a newer version of virtxd");
-    await other.must("mkdir -p /srv/data");
-    await ui.does("Add mapping", { Name: "data", Type: "directory", Source: "/srv/data" });
-    assert.match((await cli.sh("virtx host log virt2")).stderr, /needs a newer version/);
-    const throughOld = await cli.must(
-      `${await cli.logIn()}; virtx host get virt1 --server virt2 -o json 2>&1`,
-    );
-    assert.equal(JSON.parse(throughOld).facts, null);
   });
 });

@@ -7,50 +7,24 @@ import { startNetworkAgent } from "../../../lab/support/network_agent.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { paths } from "../../../support/network/paths.ts";
-import { versionBefore } from "../../support/version_before.ts";
 
 const CREATE = "virtx vm create --host virt1 --cpu-model maximum --memory 64MiB --disk size=1MiB --name";
 const NIC = "mac=52:54:00:00:00:60";
 
-Deno.test("extra addresses wait for the last host of 0.4.0, and then follow their VM", async (t) => {
+Deno.test("extra addresses follow their VM", async (t) => {
   const step = dependentSteps(t);
-  const executable = await versionBefore("425db95c");
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   await using _first = await startNetworkAgent(lab.host(1));
   await using _second = await startNetworkAgent(lab.host(2));
-  await cluster.startDaemon(2, { executable });
-  await cluster.complete();
   const desk = await CliHost.set(cluster, 1);
   const guests = new NamespaceGuests();
   const uuidOf = async (vm: string): Promise<string> =>
     JSON.parse(await desk.must(`virtx vm get ${vm} -o json`)).uuid;
 
-  await step("what the older host would not enforce is refused", async () => {
+  await step("all addresses work, also on another host", async () => {
     await desk.must("virtx network create lan --subnet 10.77.0.0/24");
-    assert.match(
-      await desk.must(
-        `${CREATE} db --net lan,${NIC} --address 10.77.0.60/24 --address 10.77.0.61/24 --start 2>&1`,
-      ),
-      /drops\s+10.77.0.61\s+until/,
-    );
-    for (
-      const line of [
-        `vm update db --net ${NIC},extra-ips=10.77.0.62`,
-        "network update lan --nat-address 203.0.113.7",
-        "network forward create lan tcp:20080,20443 db",
-        "firewall address-set create big $(seq -f 2001:db8::%g 4000)",
-      ]
-    ) assert.match((await desk.sh(`virtx ${line}`)).stderr, /upgrade\s+virt2/, line);
-    assert.match(
-      (await desk.sh("virtx firewall disconnect")).stderr,
-      /virt2 took no part: it needs an upgrade/,
-    );
-  });
-
-  await step("after the upgrade all addresses work, also on another host", async () => {
-    await cluster.startDaemon(2);
-    await cluster.complete();
+    await desk.must(`${CREATE} db --net lan,${NIC} --address 10.77.0.60/24 --address 10.77.0.61/24 --start`);
     await desk.must("virtx firewall create db --in tcp:22,80");
     await desk.must(`virtx vm update db --net ${NIC},extra-ips=10.77.0.62,firewall=db`);
     await desk.shows("virtx network get lan", /0\.60[^]*0\.61[^]*0\.62/);

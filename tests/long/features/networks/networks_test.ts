@@ -10,12 +10,8 @@ import { TestLab } from "../../../lab/support/test_lab.ts";
 import { CREATE } from "../../support/desk.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { confinedAgent, setUpForNetworks } from "../../support/network_lab.ts";
-import { versionBefore } from "../../support/version_before.ts";
 import { NamespaceGuests } from "../../../lab/support/namespace_guests.ts";
 import { paths } from "../../../support/network/paths.ts";
-import { testsInTurn } from "../../../support/walk_length.ts";
-
-const test = testsInTurn(4);
 
 /** Configures a guest's NIC with nothing but what DHCP tells it. */
 async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
@@ -38,7 +34,7 @@ function connect(host: string, port: number): string {
   return `nc -w 3 ${host} ${port} -e true 2>/dev/null && echo open || echo closed`;
 }
 
-test("guests on a managed network, across two hosts", async (t) => {
+Deno.test("guests on a managed network, across two hosts", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, bare: true });
   await setUpForNetworks(lab);
   const cluster = LabCluster.running(lab),
@@ -148,7 +144,7 @@ test("guests on a managed network, across two hosts", async (t) => {
   });
 });
 
-test("HA restarts a VM with its address, rules and forward, on a host with a confined agent", async () => {
+Deno.test("HA restarts a VM with its address, rules and forward, on a host with a confined agent", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [], watchdog: false });
   await using _lost = await HostProcess.spawn(ha.host(2), ["virtxd", "--network-agent"], { log: "agent" });
   await using _confined = await confinedAgent(ha.host(1));
@@ -190,102 +186,4 @@ test("HA restarts a VM with its address, rules and forward, on a host with a con
   using _hung = ha.hang(1);
   await cli.must("nft flush ruleset");
   await cli.shows("nft list ruleset", /dport 5432/);
-});
-
-test("a host of 0.2.0 never runs a VM without its rules", async (t) => {
-  const before = { executable: await versionBefore("db10169b") };
-  await using lab = await TestLab.up({ hosts: 2 });
-  await using cluster = await LabCluster.start(lab, before);
-  await cluster.startDaemon(1);
-  await cluster.complete();
-  await using held = new AsyncDisposableStack();
-  held.use(await HostProcess.spawn(cluster.host(1), ["virtxd", "--network-agent"], { log: "agent" }));
-  const one = await CliHost.set(cluster, 1), old = await CliHost.set(cluster, 2);
-  const refused = async (cli: CliHost, line: string, why: RegExp): Promise<void> => {
-    const { code, stderr } = await cli.sh(line);
-    assert.match(code === 0 ? `${line} passes` : stderr, why);
-  };
-  const isFiltered = async (): Promise<void> => {
-    const tap = (await one.must("ls /sys/class/net/vtx.lan/brif | grep -v vtu")).trim();
-    assert.match(await one.must("nft list chain bridge virtxd to-guest"), RegExp(`"${tap}" : jump`));
-  };
-  await one.shows("ls /run/virtxd-network/private", /^socket$/m);
-  assert.match((await one.sh("virtx network create lan")).stderr, /not in force on virt2/);
-  await one.must(`virtx firewall create db --in tcp:5432 && ${CREATE} db --net lan,firewall=db --start`);
-  await cluster.agreed();
-
-  await t.step("the VM does not move there, whoever is asked", async () => {
-    for (const cli of [one, old]) await refused(cli, "virtx vm migrate db --host virt2", /lan"/);
-    await one.must("virtx vm kill db --yes");
-    await cluster.agreed();
-    for (const cli of [one, old]) await refused(cli, "virtx vm migrate db --host virt2", /lan"/);
-  });
-
-  await t.step("a VM that is created there does not start", async () => {
-    await refused(one, `${CREATE} lost --host virt2 --net lan,firewall=db`, /firewall/);
-    await refused(old, `${CREATE} stray --host virt2 --net bridge=vtx.lan --start`, /vtx.lan/);
-    assert.equal((await old.must("virsh list --name")).trim(), "");
-  });
-
-  await t.step("an update by its client keeps the groups", async () => {
-    await old.must("virtx vm update db --memory 96MiB && virtx vm start db");
-    await isFiltered();
-  });
-
-  await t.step("after a downgrade the last rules stay in force", async () => {
-    await held.disposeAsync();
-    await cluster.startDaemon(1, before);
-    await cluster.complete();
-    await one.must("virtx vm kill db --yes && virtx vm update db --memory 64MiB && virtx vm start db");
-    await isFiltered();
-  });
-});
-
-test("a host or agent of 0.3.0 never takes a deny rule for an allowing one", async () => {
-  const before = { executable: await versionBefore("b9548cb0") };
-  await using lab = await TestLab.up({ hosts: 2 });
-  await using cluster = await LabCluster.start(lab, before);
-  await using agents = new AsyncDisposableStack();
-  const one = await CliHost.set(cluster, 1);
-  const two = await CliHost.set(cluster, 2);
-  for (const { host } of [one, two]) {
-    await host.install(before.executable, "/usr/local/bin/virtxd-old");
-    agents.use(await HostProcess.spawn(host, ["virtxd-old", "--network-agent"], { log: "agent" }));
-  }
-  for (const cli of [one, two]) await cli.shows("ls /run/virtxd-network/private", /^socket$/m);
-  const restart = async (n: number, options = {}): Promise<void> => {
-    await cluster.startDaemon(n, options);
-    await cluster.complete();
-  };
-  const openPorts = async (): Promise<readonly string[]> =>
-    (await two.must("nft list table bridge virtxd")).match(/(?<=dport )100\d/g) ?? [];
-  await restart(1);
-  await one.must(
-    "virtx network create lan && virtx firewall create db --in tcp:1001 --in tcp:1002 --tag role=db",
-  );
-  await one.must(`${CREATE} db --host virt2 --net lan --custom role=db --start`);
-  const update = "virtx firewall update db --in drop:tcp:1002@192.0.2.1 --in tcp:1003@role=web";
-  for (
-    const line of [
-      update,
-      "virtx network update lan --firewall db",
-      "virtx network forward create lan tcp:443 db",
-    ]
-  ) {
-    assert.match((await one.sh(line)).stderr, /upgrade virt2 first/);
-  }
-  assert.deepEqual(await openPorts(), ["1001", "1002"]);
-
-  await restart(2);
-  await one.shows(`${update} 2>&1 || true`, /not in force on virt2: .*restart virtxd-network/);
-  assert.deepEqual(await openPorts(), ["1001"]);
-
-  await restart(2, before);
-  await two.must("virtx firewall update db --in tcp:1004");
-  assert.deepEqual(await openPorts(), ["1001", "1004"]);
-  assert.match(await one.must("virtx firewall get db"), /drop:tcp:1002[^]*1003@tag:role=web[^]*1004/);
-  await one.shows("virtx problem list -o json || true", /firewall_outdated[^]*virt2 runs virtxd 0.3/);
-  await two.must("virtx vm kill db --yes");
-  assert.match((await two.sh("virtx vm start db")).stderr, /a firewall group cannot be read/);
-  await one.must("virtx firewall update db --remove-in drop:tcp:1002@192.0.2.1 && virtx vm start db");
 });

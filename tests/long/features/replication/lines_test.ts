@@ -106,16 +106,12 @@ Deno.test("replication on real lines", async (t) => {
     assert.ok(share < 0.7, `${share} of the data`);
   });
 
-  await t.step("a remote of 0.4.0 receives and sends, and a host of it prevents a limit", async () => {
-    const executable = await versionBefore("425db95c");
-    for (const n of [2, 3]) {
-      await sites.hosts.killDaemon(n);
-      await sites.hosts.startDaemon(n, { executable });
-    }
+  await t.step("a remote of the previous release receives and sends", async () => {
+    await sites.hosts.killDaemon(2);
+    await sites.hosts.startDaemon(2, { executable: await versionBefore() });
     await create("there", 6, { isText: true });
     await replicate(["there"]);
     await create("back", 6, { n: 2, isText: true });
     await replicate(["back"], 2);
-    await sites.refuses(1, "virtx remote update b --bandwidth 2Mbit", /Upgrade virt3 first/);
   });
 });

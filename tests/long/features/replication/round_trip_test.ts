@@ -236,8 +236,8 @@ Deno.test("a disk keeps its ID, owner, management, keep and former paths at a re
   });
 });
 
-Deno.test("a VM returns unchanged from a remote with 0.4.0", async () => {
-  await using sites = await TwoSites.up(2, { executable: await versionBefore("425db95c") });
+Deno.test("a VM returns unchanged from a remote of the previous release", async () => {
+  await using sites = await TwoSites.up(2, { executable: await versionBefore() });
   await using _agents = await startAgents(sites);
   await sites.hosts.killDaemon(1);
   await sites.hosts.startDaemon(1);
@@ -251,7 +251,7 @@ Deno.test("a VM returns unchanged from a remote with 0.4.0", async () => {
   const before = await a.must("virtx vm export erp");
   await a.must("virtx vm replicate erp --to b --net vtx.lan=bridge:br0 && virtx replica sync erp");
   await sites.refuses(1, "virtx vm switchover erp --yes", /is weaker/);
-  assert.match(await a.must("virtx vm switchover erp --yes --allow-weaker-firewall"), /cannot compare/);
+  await a.must("virtx vm switchover erp --yes --allow-weaker-firewall");
   await sites.desk(2).must("virtx vm switchover erp --yes");
   assert.equal(await a.must("virtx vm export erp"), before);
 });
