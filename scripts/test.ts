@@ -43,9 +43,6 @@ async function main(): Promise<number> {
     return 0;
   }
   if (options.seed !== undefined) Deno.env.set("VIRTX_TEST_SEED", options.seed);
-  // Has some tests try all their cases.
-  const isLong = options.stacks.length === 0 && options.paths.some((path) => /^tests\/long\b/.test(path));
-  if (isLong) Deno.env.set("VIRTX_TEST_LONG", "1");
   if (options.quick) Deno.env.set("VIRTX_TEST_QUICK", "1");
   if (options.release !== undefined && !options.list) {
     const build = () => versionBefore(options.release);

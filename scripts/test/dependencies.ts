@@ -24,6 +24,7 @@ export class Dependencies {
   readonly #tree: SourceTree;
   readonly #references = new Map<string, readonly string[]>();
   readonly #inputs = new Map<string, ReadonlySet<string>>();
+  readonly #loaded = new Map<string, ReadonlySet<string>>();
   readonly #features = new Map<string, readonly RegExp[]>();
 
   constructor(tree: SourceTree) {
@@ -69,6 +70,11 @@ export class Dependencies {
       for (const reference of this.#referencesOf(path)) if (this.#tree.has(reference)) reached.add(reference);
     }
     return reached;
+  }
+
+  /** Whether a test imports or names a file, however indirectly. */
+  loads(test: string, path: string): boolean {
+    return this.#loaded.getOrInsertComputed(test, () => this.loadedBy([test])).has(path);
   }
 
   /** Whether a test itself imports or names a file. */

@@ -22,14 +22,27 @@ export interface Part {
 
 export const BUILD = "build";
 const GUESTS = "guests";
+const PREVIOUS = "previous release";
+const TOO_OLD = "refused release";
 export const CHECK = "check";
 
+/** The release before the previous one, which the tests of the version gate run. */
+const TOO_OLD_COMMIT = "e482d40f7";
+
+/** Through these, a unit test runs what the build makes. */
+const PROGRAMS = ["tests/support/program.ts", "scripts/executable.ts"];
+/** Through this, a test borrows a lab. */
+const SHARED_LAB = "tests/lab/support/shared_lab.ts";
+/** Through this, a test runs an earlier release. */
+const VERSION_BEFORE = "tests/long/support/version_before.ts";
+
 /** Files that install a new Debian. Only one at a time can use their cache of packages. */
-const INSTALLING = /^tests\/(fresh\/.*|long\/(demo|distribution|host|packages|repositories|sudo)_test\.ts)$/;
+const INSTALLING =
+  /^tests\/(fresh\/.*|(long\/(host|repositories)|platforms\/(demo|distribution|packages|sudo))_test\.ts)$/;
 
 /** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =
-  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|stock|zfs)\/.*|lab\/soak_test\.ts|long\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts|crowd)_test\.ts)$/;
+  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|stock|zfs)\/.*|lab\/soak_test\.ts|(long\/crowd|platforms\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts))_test\.ts)$/;
 
 /** Directories of unit tests that are large, or that change or measure the process in which they run. */
 const APART =
@@ -43,25 +56,25 @@ const UNIT_PART_SECONDS = 180;
 /** Likewise for the files that share labs. Each piece starts its own. */
 const SHARED_LAB_PART_SECONDS = 240;
 
+/** Whether a test file imports a module, however indirectly. */
+export type Loads = (file: string, module: string) => boolean;
+
+/**
+ * Whether a test needs nothing from outside; the others download packages. Those in a browser must not see
+ * the machine's network: Chromium drops its connections whenever another lab adds an interface to it.
+ */
+export function needsNoNetwork(file: string): boolean {
+  return /^tests\/((unit|lab|modular|soak)\/|long\/(.*\/)?(page|rbd)_)/.test(file);
+}
+
 /**
  * Groups test files into parts. The unit tests of a directory share a process, which saves three quarters of
  * their CPU time, and so do the files that share labs. Any other file has its own, so that a crash in
  * libvirt's threads takes no other along.
- * @param runProgram the unit test files that run the built program
- * @param shareLabs the files that borrow their labs
  */
-export function testParts(
-  files: readonly string[],
-  durations: Durations,
-  runProgram: ReadonlySet<string>,
-  shareLabs: ReadonlySet<string> = new Set(),
-): readonly Part[] {
+export function testParts(files: readonly string[], durations: Durations, loads: Loads): readonly Part[] {
   const durationOfAll = (some: readonly string[]) => total(some.map((file) => durationOf(file, durations)));
-  const groupOf = (file: string) => {
-    if (file.startsWith("tests/unit/")) return APART.exec(file)?.[0] ?? OTHER_UNIT_TESTS;
-    return shareLabs.has(file) ? "tests/lab (shared labs)" : file;
-  };
-  const groups = Map.groupBy(files.toSorted(), groupOf);
+  const groups = Map.groupBy(files.toSorted(), (file) => groupOf(file, loads));
   return [...groups].flatMap(([path, group]) => {
     const isLab = !path.startsWith("tests/unit/");
     const partSeconds = isLab ? SHARED_LAB_PART_SECONDS : UNIT_PART_SECONDS;
@@ -70,7 +83,7 @@ export function testParts(
       name: piece.length === 1 ? piece.join() : count === 1 ? path : `${path} ${at + 1}/${count}`,
       files: piece.toSorted(),
       duration: durationOfAll(piece),
-      needs: isLab ? [BUILD, GUESTS] : piece.some((file) => runProgram.has(file)) ? [BUILD] : [],
+      needs: [...new Set(piece.flatMap((file) => needsOf(file, loads)))],
       isLab,
       ...INSTALLING.test(path) && { exclusive: "installing" },
       ...ALONE.test(path) && { exclusive: "alone" },
@@ -78,11 +91,32 @@ export function testParts(
   });
 }
 
-/** The steps that these parts need: the executable, and the guests, which a lab cannot download. */
-export function stepsFor(parts: readonly Part[], durations: Durations): readonly Part[] {
+function groupOf(file: string, loads: Loads): string {
+  if (file.startsWith("tests/unit/")) return APART.exec(file)?.[0] ?? OTHER_UNIT_TESTS;
+  if (INSTALLING.test(file) || ALONE.test(file) || !loads(file, SHARED_LAB)) return file;
+  if (file.startsWith("tests/lab/")) return "tests/lab (shared labs)";
+  if (!file.startsWith("tests/long/")) return file;
+  return needsNoNetwork(file) ? "tests/long (shared labs, no network)" : "tests/long (shared labs)";
+}
+
+function needsOf(file: string, loads: Loads): readonly string[] {
+  if (file.startsWith("tests/unit/")) return PROGRAMS.some((module) => loads(file, module)) ? [BUILD] : [];
   return [
-    step(BUILD, ["run", "--allow-all", "scripts/build.ts"], durations),
-    step(GUESTS, ["run", "--allow-all", "scripts/test/guests.ts"], durations),
+    BUILD,
+    GUESTS,
+    ...loads(file, VERSION_BEFORE) ? [PREVIOUS] : [],
+    ...file.endsWith("/version_gate_test.ts") ? [TOO_OLD] : [],
+  ];
+}
+
+/** The steps that these parts need. They make what a test without a network could not download. */
+export function stepsFor(parts: readonly Part[], durations: Durations): readonly Part[] {
+  const script = (path: string, ...args: readonly string[]) => ["run", "--allow-all", path, ...args];
+  return [
+    step(BUILD, script("scripts/build.ts"), durations),
+    step(GUESTS, script("scripts/test/guests.ts"), durations),
+    step(PREVIOUS, script("scripts/test/earlier_release.ts"), durations),
+    step(TOO_OLD, script("scripts/test/earlier_release.ts", TOO_OLD_COMMIT), durations),
   ].filter(({ name }) => parts.some(({ needs }) => needs.includes(name)));
 }
 

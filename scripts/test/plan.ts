@@ -4,7 +4,7 @@ import { testsOfChange } from "./changed.ts";
 import type { Dependencies } from "./dependencies.ts";
 import type { Durations } from "./durations.ts";
 import type { Options } from "./options.ts";
-import { BUILD, checkStep, type Part, stepsFor, testParts, typesStep } from "./parts.ts";
+import { BUILD, checkStep, type Loads, type Part, stepsFor, testParts, typesStep } from "./parts.ts";
 import { quickDurations, WALK_LENGTH } from "./rotation.ts";
 import { expectedSeconds } from "./schedule.ts";
 import { SHARD_CORES, SHARD_LIMIT_SECONDS, shardSeconds, shardsNeeded, shardsOf } from "./shards.ts";
@@ -30,11 +30,6 @@ export interface Plan {
   readonly notes: readonly string[];
 }
 
-/** Through these, a unit test runs what the build makes. */
-const PROGRAMS = ["tests/support/program.ts", "scripts/executable.ts"];
-/** Through this, a test borrows a lab. */
-const SHARED_LAB = ["tests/lab/support/shared_lab.ts"];
-
 export function planRun(options: Options, facts: Facts): Plan {
   const { dependencies, changed, cores } = facts;
   const { tier } = options;
@@ -46,12 +41,10 @@ export function planRun(options: Options, facts: Facts): Plan {
   if (options.quick) {
     notes.push("--quick runs some of the cases of each heavy file. The next --seed runs others.");
   }
-  const runProgram = new Set(selected.filter((file) => dependencies.isAffected(file, PROGRAMS)));
-  const labFiles = selected.filter((file) => file.startsWith("tests/lab/"));
-  const shareLabs = new Set(labFiles.filter((file) => dependencies.isAffected(file, SHARED_LAB)));
+  const loads: Loads = (file, module) => dependencies.loads(file, module);
   let files: readonly string[] = selected;
   // Shards come first: what has changed or passed differs between the machines that run them.
-  const all = testParts(files, durations, runProgram, shareLabs);
+  const all = testParts(files, durations, loads);
   if (options.shard) {
     const shards = shardsOf(all, options.shard.count, durations);
     const times = shards.map((shard) => minutes(shardSeconds(shard, durations)));
@@ -63,7 +56,7 @@ export function planRun(options: Options, facts: Facts): Plan {
   const filesOn = (stack?: Stack) => files.filter((file) => stack === undefined || runsOn(file, stack));
   const partsOn = (stack?: Stack) => {
     const due = filesOn(stack).filter((file) => !options.resume || !facts.hasPassed(file, stack?.name));
-    return testParts(due, durations, runProgram, shareLabs);
+    return testParts(due, durations, loads);
   };
   const tests = options.stacks.length === 0
     ? partsOn()

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { installerIso } from "../../tests/long/support/installer_iso.ts";
 import { seaweedProgram } from "../../tests/long/support/s3_server.ts";
-import { versionBefore } from "../../tests/long/support/version_before.ts";
 import { buildVcsim, hasGo } from "../../tests/support/imports/vcsim.ts";
 import { debianPackagesOf, RELEASE_TOOLS } from "../distribution/tools.ts";
 import { CEPH_PACKAGES } from "../lab/ceph.ts";
@@ -18,7 +17,6 @@ import { secureBootTools } from "./secure_boot_tools.ts";
 /** Browser tests have no network. So what these modules would download is put into their caches first. */
 const BROWSER_DOWNLOADS: Readonly<Record<string, () => Promise<unknown>>> = {
   "scripts/test/guestfs.ts": guestfsEnvironment,
-  "tests/long/features/host_facts/page_test.ts": () => versionBefore("425db95c"),
   "tests/long/support/installer_iso.ts": installerIso,
   "tests/long/support/s3_server.ts": seaweedProgram,
   "tests/support/imports/vcsim.ts": async () => await hasGo() && await buildVcsim("/dev/null"),
@@ -32,10 +30,12 @@ export function packagesFor(files: readonly string[], dependencies: Dependencies
     has(/^tests\/(?!unit|lab|fresh)/) || users.some((user) => loaded.has(user));
   return [
     ...Object.entries(BEYOND_DEMO).filter(([, users]) => isUsed(users)).map(([name]) => name),
-    ...has(/^tests\/(arm64|debians|fresh|kvm|long|san|selinux|stock|zfs)\//) ? FRESH_ROOT_PACKAGES : ["git"],
+    ...has(/^tests\/(arm64|debians|fresh|kvm|long|platforms|san|selinux|stock|zfs)\//)
+      ? FRESH_ROOT_PACKAGES
+      : ["git"],
     // Other long tests than those named after them use a browser or Ceph too.
-    ...has(/^tests\/(lab\/(.*\/)?page_|long\/)/) ? BROWSER_PACKAGES : [],
-    ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/)/) ? CEPH_PACKAGES : [],
+    ...has(/^tests\/(lab\/(.*\/)?page_|long\/|platforms\/)/) ? BROWSER_PACKAGES : [],
+    ...has(/^tests\/(lab\/(.*\/)?(ceph|rbd)|long\/|platforms\/)/) ? CEPH_PACKAGES : [],
     // A browser test uses these nodes, and has no network to install their server.
     ...loaded.has("tests/long/features/imports/proxmox_nodes.ts") ? ["openssh-server", "zstd"] : [],
     ...has(/^tests\/long\/(release|repositories)_test/) ? debianPackagesOf(RELEASE_TOOLS) : [],

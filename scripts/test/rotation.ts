@@ -60,9 +60,9 @@ export const QUICK_SHARES: ReadonlyMap<string, number> = new Map(
 
 /** Heavy files with a single case that proves nothing if it is cut short. `--quick` runs them whole. */
 export const INDIVISIBLE: readonly string[] = [
-  "tests/long/console_test.ts", // fills every buffer between a guest and its user
-  "tests/long/features/launch/first_vm_test.ts", // follows the README from the installation to a login
-  "tests/long/large_migration_test.ts", // sends data until GnuTLS renews its keys
+  "tests/platforms/console_test.ts", // fills every buffer between a guest and its user
+  "tests/platforms/features/launch/first_vm_test.ts", // follows the README from the installation to a login
+  "tests/platforms/large_migration_test.ts", // sends data until GnuTLS renews its keys
 ];
 
 /** @param hasQuickForm whether a file uses {@link WALK_LENGTH}. Without a share, it counts as a walk */

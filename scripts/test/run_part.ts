@@ -5,7 +5,7 @@ import { ROOT } from "../paths.ts";
 import { asRoot, passOn } from "../root.ts";
 import { Cgroup } from "./cgroup.ts";
 import type { Usage } from "./durations.ts";
-import type { Part } from "./parts.ts";
+import { needsNoNetwork, type Part } from "./parts.ts";
 import { stackPrefix } from "./stack_tests.ts";
 import { heard } from "./transcript.ts";
 
@@ -31,13 +31,6 @@ export interface PartRun {
  */
 const WITH_OWN_LOOPBACK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
 
-/**
- * Tests that need nothing from outside; the others download packages. Those in a browser must not see the
- * machine's network: Chromium drops its connections whenever another lab adds an interface to it.
- */
-const NEED_NO_NETWORK =
-  /^tests\/((unit|lab|modular|soak)\b(?!\/(mixed_cluster|upgrade)_test)|long\/(.*\/)?(page|rbd)_)/;
-
 /** Runs a step as the calling user, or tests as root. Types are checked by a step. */
 export async function runPart(part: Part, options: RunOptions): Promise<PartRun> {
   if (part.command) return { ...await runCommand([Deno.execPath(), ...part.command], options), junit: "" };
@@ -48,7 +41,7 @@ export async function runPart(part: Part, options: RunOptions): Promise<PartRun>
   try {
     const argv = await asRoot([
       ...part.stack === undefined ? [] : stackPrefix(part.stack, scratch),
-      ...part.files.every((file) => NEED_NO_NETWORK.test(file)) ? WITH_OWN_LOOPBACK : [],
+      ...part.files.every(needsNoNetwork) ? WITH_OWN_LOOPBACK : [],
       ...part.needs.length > 0 ? ["env", `VIRTX_TEST_PROGRAM=${ROOT}/dist/bundle/main.js`] : [],
       ...[Deno.execPath(), "test", "--allow-all", "--no-check", `--config=${ROOT}/deno.json`],
       `--preload=${ROOT}/tests/support/preload.ts`,

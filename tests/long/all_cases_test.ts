@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 // Tests that try more cases, or the same more often, where VIRTX_TEST_LONG says that there is time.
-import { inTurn } from "../support/walk_length.ts";
 
 const FILES = [
   () => import("../lab/hang_test.ts"),
@@ -17,4 +16,4 @@ const FILES = [
   () => import("../unit/placement/optimum_test.ts"),
 ];
 
-for (const load of inTurn<() => Promise<unknown>>(FILES, 6)) await load();
+for (const load of FILES) await load();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { type ActionName, walk } from "../lab/support/data_model/walk.ts";
 import { versionBefore } from "./support/version_before.ts";
-import { inTurn, walkLength } from "../support/walk_length.ts";
+import { walkLength } from "../support/walk_length.ts";
 
 const STEPS = walkLength("VIRTX_TEST_STEPS", 2_000);
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
@@ -53,7 +53,7 @@ const FAULTS: readonly { name: string; actions: ActionName[]; failure: RegExp }[
 
 Deno.test("the walk finds the known faults of 0.3.0", async (t) => {
   const executable = await versionBefore(RELEASE_0_3_0);
-  for (const { name, actions, failure } of inTurn(FAULTS)) {
+  for (const { name, actions, failure } of FAULTS) {
     await t.step(name, async () => {
       await assert.rejects(walk({ seed: 1, steps: 100, actions, killRate: 0, executable }), failure);
     });

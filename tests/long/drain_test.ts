@@ -16,9 +16,6 @@ import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { checkScene } from "../support/cli_documents.ts";
 import { awaitRebootRequest, interceptReboot } from "./support/reboots.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(2);
 
 /** Creates a VM on host 1 whose guest obeys the power button. */
 async function createObedient(desk: CliHost, name: string, flags = ""): Promise<void> {
@@ -29,7 +26,7 @@ async function createObedient(desk: CliHost, name: string, flags = ""): Promise<
   );
 }
 
-test("a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times", async (t) => {
+Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times", async (t) => {
   const step = dependentSteps(t);
   await using up = await MigrationCluster.up(3);
   const { cluster } = up;
@@ -93,7 +90,7 @@ test("a drain of 20 VMs ends with four named reasons and no orphan, although vir
   });
 });
 
-test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
+Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
   const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2);
   const { cluster } = up;

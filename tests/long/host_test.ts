@@ -2,12 +2,9 @@
 import assert from "node:assert/strict";
 import { installLine } from "../../scripts/lab/real_image.ts";
 import { inFreshRoot, readmeCommand } from "../fresh/support/fresh_root.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(2);
 
 for (const suite of ["bookworm", "trixie"] as const) {
-  test(`on a new ${suite} with what the manual says to install, and libvirt as Debian sets it, a VM runs`, async () => {
+  Deno.test(`on a new ${suite} with what the manual says to install, and libvirt as Debian sets it, a VM runs`, async () => {
     const { code, output, end } = await inFreshRoot(
       { suite, packages: ["procps"] },
       `set -e

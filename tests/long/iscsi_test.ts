@@ -13,9 +13,6 @@ import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { WriterDisk } from "../lab/support/writer_guest.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(3);
 
 const PATIENCE_MS = 180_000;
 const CHAP = { user: "vms", password: "correct-horse-12" };
@@ -45,7 +42,7 @@ async function scene(held: AsyncDisposableStack, sanlock = false) {
   return { target, cluster, cli, create, goesOn };
 }
 
-test("a guest waits for a target that is away, and then goes on", async (t) => {
+Deno.test("a guest waits for a target that is away, and then goes on", async (t) => {
   await using held = new AsyncDisposableStack();
   const { target, cluster, cli, create, goesOn } = await scene(held);
   const traveller = new Traveller(cluster, await create());
@@ -133,7 +130,7 @@ async function killedMigrations(t: Deno.TestContext, sanlock: boolean): Promise<
   }
 }
 
-test("without leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
+Deno.test("without leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
   killedMigrations(t, false));
-test("under leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
+Deno.test("under leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
   killedMigrations(t, true));

@@ -4,10 +4,9 @@ import { type Kind, KINDS } from "../lab/support/matrix/kinds.ts";
 import { runColumn } from "../lab/support/matrix/run.ts";
 import { labSite } from "../lab/support/matrix/site.ts";
 import { TwoSites } from "../lab/support/two_sites.ts";
-import { inTurn } from "../support/walk_length.ts";
 
 /** lvm_matrix_test.ts has the column of LVM. */
-const COLUMNS = inTurn((Object.keys(KINDS) as Kind[]).filter((kind) => kind !== "LVM"));
+const COLUMNS = (Object.keys(KINDS) as Kind[]).filter((kind) => kind !== "LVM");
 const FILE_COLUMNS = COLUMNS.filter((kind) => kind !== "RBD");
 
 if (FILE_COLUMNS.length > 0) {

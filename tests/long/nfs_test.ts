@@ -6,7 +6,6 @@ import { until } from "../../scripts/lab/until.ts";
 import { numberedUuid } from "../support/vm_info.ts";
 import { bundledAgent, NfsClient } from "./support/nfs_client.ts";
 import { NfsServer } from "./support/nfs_server.ts";
-import { stepsInTurn } from "../support/walk_length.ts";
 
 /** Longer than advised. With less, a guest on a busy machine might miss it. */
 const LEASE_S = 30;
@@ -166,9 +165,7 @@ Deno.test("virtxd's modules on real NFSv4: Debian's kernel as two clients of nfs
     3_000,
   );
 
-  const slowStep = stepsInTurn(t, 2);
-
-  await slowStep("a crash of the server is told, and neither a write nor a lock is lost", async () => {
+  await t.step("a crash of the server is told, and neither a write nor a lock is lost", async () => {
     await b.call("write", "before", "one");
     await server.crash();
     await until(
@@ -190,7 +187,7 @@ Deno.test("virtxd's modules on real NFSv4: Debian's kernel as two clients of nfs
     assert.deepEqual(await check("/vms", [a, b]), ["ok", "ok"]);
   });
 
-  await slowStep(
+  await t.step(
     "after a power cut, a start waits until the server has freed the lock, and says so",
     async (t) => {
       const starting = b.call("start", IMAGE);

@@ -8,7 +8,6 @@ import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { button, editDevices, pageLab, press, rowOf, sees, tabTo } from "../lab/support/page_lab.ts";
-import { hasTurn } from "../support/walk_length.ts";
 
 /** Waits until the guest's screen is connected, and has something else than black on it. */
 async function seesPicture(page: Page): Promise<void> {
@@ -31,8 +30,6 @@ async function run(serial: Page, line: string, answer: RegExp): Promise<void> {
 
 Deno.test("a newcomer does all jobs in a browser", async (t) => {
   const step = dependentSteps(t);
-  /** For the steps that the rest of the story does not need. */
-  const stepInTurn = (turn: number): typeof step => hasTurn(turn, 2) ? step : () => Promise.resolve();
   await using lab = await pageLab();
   const { browser, cluster } = lab;
   const page = await lab.visit(1);
@@ -300,7 +297,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await browser.inspect(page, "vms");
   });
 
-  await stepInTurn(0)(
+  await step(
     "mouse: an admin is told what stays before a drain, and ends the maintenance again",
     async () => {
       const admin = await lab.signedIn(2, "eve", "admin");
@@ -388,7 +385,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n/vms/ds/web1/disk0.qcow2\n");
   });
 
-  await stepInTurn(1)(
+  await step(
     "mouse: a VM is made from an ISO on the storage, and gets CPUs, space and a NIC",
     async () => {
       await cluster.host(1).exec(["truncate", "-s", "1M", "/vms/ds/install.iso"]);
@@ -420,7 +417,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     },
   );
 
-  await stepInTurn(1)("mouse: VMs are started together, moved by a drain, and deleted together", async () => {
+  await step("mouse: VMs are started together, moved by a drain, and deleted together", async () => {
     const apps = async () =>
       (await cluster.vms(1)).map(({ fields }) => fields).filter(({ name }) => /^app/.test(name));
     await page.goto("/ui/vms?q=app");

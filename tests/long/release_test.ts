@@ -10,7 +10,6 @@ import { SigningKey } from "../../scripts/release/signing_key.ts";
 import { addRelease } from "../../scripts/release/site.ts";
 import { condaProgram } from "../../scripts/test/conda.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { testsInTurn } from "../support/walk_length.ts";
 import { cloneTo, MAINTAINER, taskRelease, writeThrowawayKey } from "./support/release/maintainer.ts";
 
 const { version } = project;
@@ -24,13 +23,11 @@ const OTHER_FILES = [
   ]),
 ];
 
-const test = testsInTurn(2);
-
 async function sha256Of(path: string): Promise<string> {
   return createHash("sha256").update(await Deno.readFile(path)).digest("hex");
 }
 
-test("two releases of one commit have the same files, except for their signatures", async (t) => {
+Deno.test("two releases of one commit have the same files, except for their signatures", async (t) => {
   await using work = await TempDir.create();
   await writeThrowawayKey(work.at("key"), "open sesame");
   await Deno.writeTextFile(work.at("passphrase"), "open sesame\n");
@@ -89,7 +86,7 @@ test("two releases of one commit have the same files, except for their signature
   });
 });
 
-test("task package builds the executables and the client without dpkg and rpmbuild", async () => {
+Deno.test("task package builds the executables and the client without dpkg and rpmbuild", async () => {
   await using work = await TempDir.create();
   await cloneTo(work.at("clone"));
   const linkPrograms = 'mkdir bin; ln -s /usr/bin/* bin; rm -f bin/{apt,dpkg,rpm}*; ln -sf "$0" bin/deno';

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { freePort } from "../support/free_port.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { inTurn } from "../support/walk_length.ts";
 import { cloneTo, taskRelease, writeThrowawayKey } from "./support/release/maintainer.ts";
 import { useRepositories } from "./support/release/user.ts";
 
@@ -35,7 +34,7 @@ Deno.test("the released repositories serve the users of a new Debian", async (t)
   const { code, stdout, stderr } = await taskRelease(work.at("clone"), args, "umask 077");
   assert.equal(code, 0, stdout + stderr);
 
-  for (const suite of inTurn(["bookworm", "trixie"] as const)) {
+  for (const suite of ["bookworm", "trixie"] as const) {
     await t.step(`${suite} installs and upgrades from them, and refuses what was changed`, async () => {
       assert.deepEqual(await useRepositories(suite, work.at("given"), port), CHECKS);
     });

@@ -7,7 +7,6 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { inTurn } from "../support/walk_length.ts";
 
 /** Each command on a VM with the snapshots a and b, whether that runs, and the fault points to kill it at. */
 const CASES: readonly (readonly [string, boolean, string])[] = [
@@ -37,7 +36,7 @@ Deno.test("a kill at any step loses no data and leaves no file", async (t) => {
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(1));
 
-  for (const [command, runs, points] of inTurn(CASES)) {
+  for (const [command, runs, points] of CASES) {
     for (const point of points.split(" ")) {
       await step(`${command} of a VM that ${runs ? "runs" : "is off"}, at ${point}`, async () => {
         const moments = new Map<string, KnownVm["content"]>();
@@ -70,10 +69,10 @@ Deno.test("a kill at any step loses no data and leaves no file", async (t) => {
 });
 
 for (
-  const [command, point] of inTurn([["create c", "taken"], ["delete b --yes", "merging"], [
+  const [command, point] of [["create c", "taken"], ["delete b --yes", "merging"], [
     "delete b --yes",
     "switched",
-  ], ["delete b --yes", "resumed"]])
+  ], ["delete b --yes", "resumed"]]
 ) {
   Deno.test(`the next host finishes what a host has left that died at ${point}`, async () => {
     await using lab = await TestLab.up({ hosts: 2 });

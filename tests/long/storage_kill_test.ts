@@ -14,9 +14,6 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { Victim } from "../lab/support/victim.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { sweep } from "./support/kill_sweep.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(4);
 
 const CHAP = { user: "vms", password: "correct-horse-12" };
 const POOL = "/vms/ds/fast";
@@ -37,7 +34,7 @@ async function scene(held: AsyncDisposableStack, sanlock = false) {
 
 for (const sanlock of [true, false]) {
   const kind = sanlock ? "under leases" : "without leases";
-  test(`${kind}, a VM with a file, a LUN and an iSCSI disk survives kill -9 at each step`, async (t) => {
+  Deno.test(`${kind}, a VM with a file, a LUN and an iSCSI disk survives kill -9 at each step`, async (t) => {
     await using devices = new AsyncDisposableStack();
     await using held = new AsyncDisposableStack();
     const { host, target, victim, setSecret } = await scene(held, sanlock);
@@ -111,7 +108,7 @@ for (const sanlock of [true, false]) {
   });
 }
 
-test("a pool can be added and forgotten after kill -9 at each step of that", async (t) => {
+Deno.test("a pool can be added and forgotten after kill -9 at each step of that", async (t) => {
   await using held = new AsyncDisposableStack();
   const { host, victim } = await scene(held);
   let mount: FuseStorage | undefined;
@@ -150,7 +147,7 @@ test("a pool can be added and forgotten after kill -9 at each step of that", asy
     }));
 });
 
-test("a secret is changed completely or not at all, after kill -9 at each step", async (t) => {
+Deno.test("a secret is changed completely or not at all, after kill -9 at each step", async (t) => {
   await using held = new AsyncDisposableStack();
   const { host, target, victim, setSecret } = await scene(held);
   const secrets = async (daemon: LabDaemon) =>

@@ -16,11 +16,8 @@ import {
 } from "../lab/support/rolling_upgrade.ts";
 import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
 import { PREVIOUS_RELEASE, versionBefore } from "./support/version_before.ts";
-import { testsInTurn } from "../support/walk_length.ts";
 
-const test = testsInTurn(4);
-
-test("a cluster is upgraded host by host while a VM runs, and taken back", async (t) => {
+Deno.test("a cluster is upgraded host by host while a VM runs, and taken back", async (t) => {
   const before = { executable: await versionBefore() };
   await using up = await MigrationCluster.up(3, { certified: false, ...before }); // that version has no TLS
   const { cluster } = up;
@@ -114,7 +111,7 @@ test("a cluster is upgraded host by host while a VM runs, and taken back", async
 
 for (const [release, { commit }] of recordings<{ commit: string }>("release.json")) {
   if (release === FIRST_RELEASE || release === PREVIOUS_RELEASE.version) continue; // that one is a lab test
-  test(
+  Deno.test(
     `${release} shares a secured cluster, and reads what this version writes`,
     (t) => sharesCluster(t, release, commit),
   );

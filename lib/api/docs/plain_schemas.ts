@@ -13,7 +13,7 @@ import {
 
 /**
  * Rewrites the schemas that zod makes into the plain ones that generators of clients understand: each object
- * has a name, and nothing is composed by `allOf`. tests/long/clients_test.ts runs the generators.
+ * has a name, and nothing is composed by `allOf`. tests/platforms/clients_test.ts runs the generators.
  * @throws Error if two shapes would get the same name
  */
 export function withPlainSchemas<Document extends OpenApiDocument>(document: Document): Document {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Stands in for a NAS where the kernel may have no NFS: the hosts' mount.nfs makes a bind mount.
- * tests/long/features/nas/real_nfs_test.ts has the real client and server.
+ * tests/platforms/features/nas/real_nfs_test.ts has the real client and server.
  */
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { addressTowards } from "../../support/smtp_server.ts";

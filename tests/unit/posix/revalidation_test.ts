@@ -42,7 +42,7 @@ Deno.test("with NFS, the nearest directory that exists and the file are revalida
   assert.deepEqual(asked, [".", "root", "root/.", "root/file"].map((name) => directory.at(name)));
 });
 
-// tests/long/nfs_hosts_test.ts looks at the delegations of a real server.
+// tests/platforms/nfs_hosts_test.ts looks at the delegations of a real server.
 Deno.test("with NFS, files are read without a delegation, or as usual where that fails", async () => {
   using libc = Libc.open();
   await using directory = await TempDir.create();

@@ -28,7 +28,7 @@ Deno.test("without a cgroup, a recording keeps the CPU time", () => {
 Deno.test("a slow directory of unit tests is split by time, and only pieces that run the program wait for it", () => {
   const file = (n: number) => `tests/unit/vm/${n}_test.ts`;
   const durations = new Map([60, 150, 60, 30].map((wall, n) => [file(n), { wall, cpu: 1 }]));
-  const parts = testParts([...durations.keys()], durations, new Set([file(0)]));
+  const parts = testParts([...durations.keys()], durations, (test) => test === file(0));
   assert.deepEqual(parts.map(({ files, duration, needs }) => [files, duration.wall, needs]), [
     [[file(1)], 150, []],
     [[file(0), file(2), file(3)], 150, ["build"]],
@@ -38,7 +38,7 @@ Deno.test("a slow directory of unit tests is split by time, and only pieces that
 Deno.test("small directories of unit tests share a process", () => {
   const files = ["features/ha/a", "hash/a", "model/a", "top"].map((name) => `tests/unit/${name}_test.ts`);
   const durations = new Map(files.map((file) => [file, { wall: 1, cpu: 1 }]));
-  const parts = testParts(files, durations, new Set());
+  const parts = testParts(files, durations, () => false);
   assert.deepEqual(parts.map(({ name, files, isLab }) => [name, files, isLab]), [
     [files[0], files.slice(0, 1), false],
     ["tests/unit/others", files.slice(1), false],

@@ -142,7 +142,7 @@ Deno.test("only --changed narrows a feature down, and only for unit and lab test
 });
 
 Deno.test("the test of fencing by Ceph has the machine to itself", () => {
-  assert.equal(plan("long/features/ha/ceph_fence_test.ts").parts.at(-1)?.exclusive, "alone");
+  assert.equal(plan("platforms/features/ha/ceph_fence_test.ts").parts.at(-1)?.exclusive, "alone");
 });
 
 Deno.test("the stacks each run the same tests, after one build and a survey of their own", () => {

@@ -5,16 +5,13 @@ import { until } from "../../../../scripts/lab/until.ts";
 import { HA_PATIENCE_MS, untilShown } from "../../../lab/support/ha_status.ts";
 import { testCases } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
-import { testsInTurn } from "../../../support/walk_length.ts";
 
-const test = testsInTurn(7);
-
-test("of two hosts either may die, and the other takes all", async (t) => {
+Deno.test("of two hosts either may die, and the other takes all", async (t) => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1, 2] });
   await testCases(t, ha, ["power cut", "power cut", "sanlock killed", "power cut of all"]);
 });
 
-test("a guest whose host keeps the storage runs on, whatever else fails", async (t) => {
+Deno.test("a guest whose host keeps the storage runs on, whatever else fails", async (t) => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1] });
   await testCases(t, ha, [
     "QEMU killed",
@@ -27,7 +24,7 @@ test("a guest whose host keeps the storage runs on, whatever else fails", async 
   ]);
 });
 
-test("a guest whose host loses the storage is restarted, and never runs twice", async (t) => {
+Deno.test("a guest whose host loses the storage is restarted, and never runs twice", async (t) => {
   await using ha = await HaLab.up({ hosts: 3, writers: [1] });
   await testCases(t, ha, [
     "storage only",
@@ -38,7 +35,7 @@ test("a guest whose host loses the storage is restarted, and never runs twice", 
 });
 
 // The watchdog would reset the host, so this one has none. Its guest may write until sanlock has woken up.
-test("a host that thaws after the restart elsewhere ends its guest, and gives the VM up", async () => {
+Deno.test("a host that thaws after the restart elsewhere ends its guest, and gives the VM up", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1], watchdog: false });
   const { uuid, written } = ha.writer;
   {
@@ -50,7 +47,7 @@ test("a host that thaws after the restart elsewhere ends its guest, and gives th
   assert.deepEqual(await ha.runsOn(uuid), [2]);
 });
 
-test("the desired state follows a migration, a pause and a stop, also if the host is lost then", async () => {
+Deno.test("the desired state follows a migration, a pause and a stop, also if the host is lost then", async () => {
   await using ha = await HaLab.up({ hosts: 2, writers: [1, 1, 1] });
   const { cluster } = ha;
   const [moved = "", paused = "", stopped = ""] = ha.writers.map(({ uuid }) => uuid);
@@ -79,7 +76,7 @@ test("the desired state follows a migration, a pause and a stop, also if the hos
 });
 
 for (const point of ["restart.begun", "restart.registered"]) {
-  test(`a restart goes on after virtxd was killed at ${point}`, async () => {
+  Deno.test(`a restart goes on after virtxd was killed at ${point}`, async () => {
     await using ha = await HaLab.up({ hosts: 2, writers: [1] });
     await ha.haltAt(2, point);
     const before = await ha.writer.written.marker();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { walk, type WalkOptions } from "../../../lab/support/data_model/walk.ts";
 import { SEED } from "../../../support/drawn_seed.ts";
-import { inTurn, walkLength } from "../../../support/walk_length.ts";
+import { walkLength } from "../../../support/walk_length.ts";
 import { versionBefore } from "../../support/version_before.ts";
 
 const STEPS = walkLength("VIRTX_TEST_STEPS", 1_000);
@@ -52,7 +52,7 @@ const FAULTS: readonly ({ name: string; failure: RegExp } & Partial<WalkOptions>
 Deno.test("the walk finds the known faults of 0.4.0", async (t) => {
   const executable = await versionBefore("425db95c");
   const common = { seed: 1, steps: 9, killRate: 0, hasRemote: true, checksOnlyData: true, executable };
-  for (const { name, failure, ...options } of inTurn(FAULTS)) {
+  for (const { name, failure, ...options } of FAULTS) {
     await t.step(name, () => assert.rejects(walk({ ...common, ...options }), failure));
   }
 });

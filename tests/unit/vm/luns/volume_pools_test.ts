@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What needs no device-mapper. long/kernel_hosts_test.ts has the rest, with the real LVM. */
+/** What needs no device-mapper. platforms/kernel_hosts_test.ts has the rest, with the real LVM. */
 import assert from "node:assert/strict";
 import * as z from "zod";
 import { buildDomainXml } from "../../../../lib/domain_xml/mod.ts";

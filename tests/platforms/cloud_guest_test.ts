@@ -10,10 +10,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { IMAGE_CACHE } from "../lab/support/lab_daemon.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { setUpForNetworks } from "./support/network_lab.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(2);
+import { setUpForNetworks } from "../long/support/network_lab.ts";
 
 const BOOT_MS = 30 * 60_000;
 /** ssh remembers each VM's first host key, and refuses another one. */
@@ -22,7 +19,7 @@ const SSH = "#!/bin/sh\nexec /usr/bin/ssh -oStrictHostKeyChecking=accept-new -oB
 const IDENTITY = "cat /etc/machine-id; cut -d\\  -f2 /etc/ssh/ssh_host_ed25519_key.pub";
 const NAMES = "hostname; hostname -I; cat /var/lib/cloud/data/instance-id";
 
-test("a copy of a cloud guest is a new machine, and the same VM stays the same machine", async (t) => {
+Deno.test("a copy of a cloud guest is a new machine, and the same VM stays the same machine", async (t) => {
   const step = dependentSteps(t);
   await ensurePackages(silentProgress, [...FRESH_ROOT_PACKAGES, "dnsmasq-base"]);
   const image = await cloudImage(IMAGE_CACHE);
@@ -129,7 +126,7 @@ test("a copy of a cloud guest is a new machine, and the same VM stays the same m
   });
 });
 
-test("a guest on a new overlay accepts logins from its host, through a tunnel and by a jump host", async () => {
+Deno.test("a guest on a new overlay accepts logins from its host, through a tunnel and by a jump host", async () => {
   await ensurePackages(silentProgress, [...FRESH_ROOT_PACKAGES, "openssh-server"]);
   const image = await cloudImage(IMAGE_CACHE);
   await using lab = await TestLab.up({ hosts: 2, bare: true });

@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "../fresh/support/fresh_root.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(4);
 
 for (const suite of ["bookworm", "trixie"] as const) {
-  test(`on ${suite} a user with sudo, a German locale and a path with spaces sees the demo pass, and builds after it`, async () => {
+  Deno.test(`on ${suite} a user with sudo, a German locale and a path with spaces sees the demo pass, and builds after it`, async () => {
     const { code, output, end } = await inFreshRoot(
       {
         suite,
@@ -28,7 +25,7 @@ for (const suite of ["bookworm", "trixie"] as const) {
 
 // Debian unstable stands for every release to come.
 for (const suite of ["trixie", "sid"] as const) {
-  test(`as root on ${suite}, where apt has no lists of packages, the demo passes`, async () => {
+  Deno.test(`as root on ${suite}, where apt has no lists of packages, the demo passes`, async () => {
     const demo = await readmeCommand("task demo");
     const { code, output, end } = await inFreshRoot(
       { suite },

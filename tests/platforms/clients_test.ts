@@ -5,14 +5,13 @@ import { run } from "../../scripts/command.ts";
 import { ALL_PARTS } from "../support/all_parts.ts";
 import { ApiCluster } from "../support/api_cluster.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { GENERATORS, runIn } from "./support/client_generators.ts";
-import { inTurn } from "../support/walk_length.ts";
+import { GENERATORS, runIn } from "../long/support/client_generators.ts";
 
 async function has(tool: string): Promise<boolean> {
   return (await run(["sh", "-c", 'command -v "$0"', tool])).code === 0;
 }
 
-for (const { name, tools, make } of inTurn(GENERATORS)) {
+for (const { name, tools, make } of GENERATORS) {
   const found = await Promise.all(tools.map(has));
   const missing = tools.filter((_, at) => !found[at]);
   const why = missing.length === 0 ? "" : ` (left out: this machine lacks ${missing.join(", ")})`;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { MigrationCluster } from "../lab/support/migration_cluster.ts";
-import { Scribbler } from "./support/scribbler.ts";
+import { Scribbler } from "../long/support/scribbler.ts";
 
 /** More than any connection carries before GnuTLS renews its keys: 2^24 records of a page each. */
 const SENT_MIB = 72 * 1_024;

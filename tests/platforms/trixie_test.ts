@@ -5,13 +5,12 @@ import { EXECUTABLE } from "../../scripts/executable.ts";
 import { demoPackages } from "../../scripts/packages/names.ts";
 import { inFreshRoot } from "../fresh/support/fresh_root.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { inTurn } from "../support/walk_length.ts";
 
-const FILES = inTurn([
-  "tests/long/maximums_test.ts",
+const FILES = [
+  "tests/platforms/maximums_test.ts",
   "tests/long/migration_blockers_test.ts",
   "tests/long/newer_libvirt_test.ts",
-]);
+];
 
 Deno.test("Debian 13 runs the documented maximums, and VMs of a newer libvirt", async () => {
   await using given = await TempDir.create();

@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "../fresh/support/fresh_root.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(4);
 
 /** Starts the demo, and waits until it installs packages; its output goes to a file. */
 const UNTIL_IT_INSTALLS = (demo: string) => `
@@ -16,7 +13,7 @@ done
 `;
 
 for (const suite of ["bookworm", "trixie"] as const) {
-  test(`on ${suite} Ctrl-C while packages install leaves neither a service nor a half-done installation`, async () => {
+  Deno.test(`on ${suite} Ctrl-C while packages install leaves neither a service nor a half-done installation`, async () => {
     const { code, output, end } = await inFreshRoot(
       { suite },
       `${WATCH} ${UNTIL_IT_INSTALLS(await readmeCommand("task demo"))}
@@ -29,7 +26,7 @@ for (const suite of ["bookworm", "trixie"] as const) {
     assert.doesNotMatch(output, /^Done: /m, end);
   });
 
-  test(`on ${suite} an installation that was killed is finished by the next run, which enables nothing`, async () => {
+  Deno.test(`on ${suite} an installation that was killed is finished by the next run, which enables nothing`, async () => {
     const demo = await readmeCommand("task demo");
     const { code, output, end } = await inFreshRoot(
       { suite },

@@ -5,13 +5,12 @@ import { CEPH_PACKAGES } from "../../scripts/lab/ceph.ts";
 import { labPackages } from "../../scripts/packages/names.ts";
 import { inFreshRoot } from "../fresh/support/fresh_root.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { inTurn } from "../support/walk_length.ts";
 
-const COMMANDS = inTurn([
+const COMMANDS = [
   "deno test --allow-all --no-check tests/lab/ceph_test.ts",
   // This file uses a fixed port and drops packets, so it gets a network of its own.
   "unshare --net sh -c 'ip link set lo up && deno test --allow-all --no-check tests/long/rbd_test.ts'",
-]);
+];
 
 const SCRIPT = `set -e
 export PATH=/opt/given:$PATH NO_COLOR=1 VIRTX_TEST_CEPH=erasure VIRTX_TEST_ROUNDS=48

@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { inFreshRoot, leftBehind, readmeCommand, WATCH } from "../fresh/support/fresh_root.ts";
-import { testsInTurn } from "../support/walk_length.ts";
-
-const test = testsInTurn(3);
 
 /**
  * Runs the rest of the script's words as the user joe, who is made, in a copy of the project of joe's own.
@@ -18,7 +15,7 @@ as_joe() { setpriv --reuid=joe --regid=joe --init-groups env HOME=/home/joe PATH
 /** Without them, some machines cannot reach their registry. */
 const CERTIFICATES = "SSL_CERT_FILE,NODE_EXTRA_CA_CERTS";
 
-test("a sudo that wants a password asks for it at the terminal, once, and the demo passes", async () => {
+Deno.test("a sudo that wants a password asks for it at the terminal, once, and the demo passes", async () => {
   const { code, output, end } = await inFreshRoot(
     { suite: "bookworm", packages: ["sudo"] },
     `${AS_JOE}
@@ -42,7 +39,7 @@ test("a sudo that wants a password asks for it at the terminal, once, and the de
   assert.match(output, /^Done in .*: launch, .* failover/m, end);
 });
 
-test("after a build by sudo all files are the user's, who can build again", async () => {
+Deno.test("after a build by sudo all files are the user's, who can build again", async () => {
   const build = await readmeCommand("task build");
   const { code, output, end } = await inFreshRoot(
     { suite: "bookworm", as: "user" },
@@ -52,7 +49,7 @@ test("after a build by sudo all files are the user's, who can build again", asyn
   assert.deepEqual(leftBehind(output), []);
 });
 
-test("a user without sudo is told what to install, and by whom, and nothing is changed", async () => {
+Deno.test("a user without sudo is told what to install, and by whom, and nothing is changed", async () => {
   const { code, output, end } = await inFreshRoot(
     { suite: "bookworm" },
     `${AS_JOE} ${WATCH} as_joe ${await readmeCommand("task demo")}; code=$?; left_alone; exit $code`,

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { stepsInTurn } from "../../../support/walk_length.ts";
-import { CREATE, Desk } from "../../support/desk.ts";
+import { CREATE, Desk } from "../../../long/support/desk.ts";
 
 /** The host is its own NAS, with the kernel's server. */
 const SERVE = `mkdir -p /srv/backups/inner /srv/squashed /etc/nfs.conf.d
@@ -16,7 +15,6 @@ const TRACES = `set +e; grep ' /vms/ds/' /proc/mounts; ls /vms/ds; ls /vms/.virt
 
 Deno.test("a NAS is mounted by systemd for the sandboxed daemon, and returns after a reboot", async (t) => {
   const step = dependentSteps(t);
-  const inTurn = stepsInTurn(t, 2);
   await using lab = await TestLab.up({ hosts: 1, bare: true, real: true, packages: ["guestfish"] });
   const desk = new Desk(lab.host());
   await desk.must(`${SERVE}\nvirtxd install`);
@@ -30,7 +28,7 @@ Deno.test("a NAS is mounted by systemd for the sandboxed daemon, and returns aft
     assert.equal(await desk.must(TRACES), before, words);
   };
 
-  await inTurn("a wrong export is explained, and leaves nothing behind", async () => {
+  await t.step("a wrong export is explained, and leaves nothing behind", async () => {
     await refuses("add 127.0.0.1:/srv/typo", /does not export \/srv\/typo to 127\.0\.0\.1/);
   });
 
@@ -75,7 +73,7 @@ Deno.test("a NAS is mounted by systemd for the sandboxed daemon, and returns aft
     assert.match(await desk.must("find /srv/backups -name '*.qcow2'"), /qcow2/);
   });
 
-  await inTurn(
+  await t.step(
     "the appliance of libguestfs starts, although the sandbox hides the kernel's modules",
     async () => {
       await desk.must(

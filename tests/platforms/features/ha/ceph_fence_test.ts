@@ -17,8 +17,8 @@ import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../../lab/support/leased_lab.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { fenceLogin, mountCephFs } from "../../support/cephfs.ts";
-import { type CheckedVm, OFFSET, RbdChecker } from "../../support/rbd_checker.ts";
+import { fenceLogin, mountCephFs } from "../../../long/support/cephfs.ts";
+import { type CheckedVm, OFFSET, RbdChecker } from "../../../long/support/rbd_checker.ts";
 import { walkLength } from "../../../support/walk_length.ts";
 
 const FAULTS = walkLength("VIRTX_TEST_FAULTS", 21, 3),

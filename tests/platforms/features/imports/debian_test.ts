@@ -5,9 +5,8 @@ import { CliHost } from "../../../lab/support/cli_host.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { esxiVmx, proxmoxConf, toEsxiDisk } from "../../../support/imports/originals.ts";
-import { installDebian, installGuestfs } from "../../support/foreign_debian.ts";
-import { finishCopy, uuidOf } from "../../support/live_imports.ts";
-import { inTurn } from "../../../support/walk_length.ts";
+import { installDebian, installGuestfs } from "../../../long/support/foreign_debian.ts";
+import { finishCopy, uuidOf } from "../../../long/support/live_imports.ts";
 
 const BOOT_MS = 12 * 60_000;
 const PROXMOX_DISK = "/vms/nas/images/100/vm-100-disk-0.raw";
@@ -30,10 +29,10 @@ Deno.test("Debian answers at its old address while its disk is still being copie
   const checksums = (): Promise<string> => desk.must("find /vms/nas -type f | sort | xargs cksum");
   const before = await checksums();
 
-  const guests = inTurn([
+  const guests = [
     { name: "db", address: addressOf(192), source: "/vms/ds/old/db --keep-nic-names" },
     { name: "mail", address: addressOf(118), source: "/vms/ds/old/100.conf --datastore nas=/vms/ds/old" },
-  ]);
+  ];
   for (const { name, address, source } of guests) {
     await t.step(source, async () => {
       const { code, stdout, stderr } = await desk.sh(`virtx vm import-ova ${source} ${FLAGS}`, 2 * BOOT_MS);

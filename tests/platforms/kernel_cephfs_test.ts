@@ -11,7 +11,7 @@ import { print } from "../../scripts/progress.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { SharedStorage } from "../support/shared_storage.ts";
 import { fixedKeys } from "../support/storage_drivers.ts";
-import { fenceLogin } from "./support/cephfs.ts";
+import { fenceLogin } from "../long/support/cephfs.ts";
 
 // librbd stays loaded.
 Deno.test("CephFS by the kernel's client", { sanitizeResources: false, sanitizeOps: false }, async (t) => {

@@ -6,10 +6,8 @@ import { SNAPSHOTS_MAX } from "../../lib/model/storage/snapshot.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { stepsInTurn } from "../support/walk_length.ts";
 
 Deno.test("VMs at the documented maximums start, migrate and are backed up", async (t) => {
-  const step = stepsInTurn(t, 5);
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const cli = await CliHost.set(cluster);
@@ -32,7 +30,7 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
   for (
     const [firmware, bus] of [["bios", "virtio"], ["uefi", "virtio"], ["bios", "scsi"], ["uefi", "sata"]]
   ) {
-    await step(`21 ${bus} disks and 8 NICs with ${firmware}, a watchdog and cloud-init`, async () => {
+    await t.step(`21 ${bus} disks and 8 NICs with ${firmware}, a watchdog and cloud-init`, async () => {
       const disk = `--disk size=8MiB,bus=${bus} `;
       const nic = "--net bridge=br0 ";
       const vm = await create(
@@ -48,7 +46,7 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
     });
   }
 
-  await step("a disk of 64 TiB, a name of 32 characters and 64 custom fields", async () => {
+  await t.step("a disk of 64 TiB, a name of 32 characters and 64 custom fields", async () => {
     const fields = Array.from({ length: 64 }, (_, index) => `--custom field${index}=x`).join(" ");
     const vm = await create("n".repeat(32), `--disk size=64TiB ${fields} --start`);
     assert.match(await cli.must(`virsh domblkinfo ${vm} vda`), new RegExp(`Capacity: +${64 * 2 ** 40}`));
@@ -65,7 +63,7 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
       1,
     ]] as const
   ) {
-    await step(`all snapshots of a ${name} VM`, async () => {
+    await t.step(`all snapshots of a ${name} VM`, async () => {
       const vm = await create(name, `${flags} --start`);
       const most = hasChainLimit ? SAFE_CHAIN_MAX - files : SNAPSHOTS_MAX;
       await cli.must(`virtx vm backup ${vm}`); // its bitmap makes QEMU's answers deeper
@@ -89,7 +87,7 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
     });
   }
 
-  await step("all snapshots of 21 disks", async () => {
+  await t.step("all snapshots of 21 disks", async () => {
     const vm = await create("both", "--disk size=8MiB ".repeat(21));
     const most = hasChainLimit ? SAFE_CHAIN_MAX - 1 : SNAPSHOTS_MAX;
     for (let count = 1; count <= most; count++) await cli.must(`virtx snapshot create ${vm} s${count}`);
@@ -97,7 +95,7 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
     await exercise(vm);
   });
 
-  await step("the limit of a chain is libvirt's own", async () => {
+  await t.step("the limit of a chain is libvirt's own", async () => {
     await cli.must(`set -e; qemu-img create -q -f qcow2 1.qcow2 8M
       for n in $(seq ${STARTABLE_CHAIN_MAX}); do qemu-img create -q -f qcow2 -F qcow2 -b $n.qcow2 $((n + 1)).qcow2; done`);
     const start = (images: number): string =>

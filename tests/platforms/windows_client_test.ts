@@ -8,7 +8,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { RemoteClient, tryEverydayWork } from "../lab/support/remote_client.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { windowsDeno, Wine } from "./support/wine.ts";
+import { windowsDeno, Wine } from "../long/support/wine.ts";
 
 Deno.test("the npm package works on Windows", async (t) => {
   await using directory = await TempDir.create();

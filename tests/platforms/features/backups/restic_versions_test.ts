@@ -6,10 +6,7 @@ import { ensureOnly } from "../../../../scripts/packages.ts";
 import { ROOT } from "../../../../scripts/paths.ts";
 import { silentProgress } from "../../../../scripts/progress.ts";
 import { RESTIC } from "../../../../lib/features/backups/server/restic/restic.ts";
-import { debianRestic } from "../../support/debian_restic.ts";
-import { testsInTurn } from "../../../support/walk_length.ts";
-
-const test = testsInTurn(3);
+import { debianRestic } from "../../../long/support/debian_restic.ts";
 
 const FILES = [
   "tests/unit/features/backups/server/restic_test.ts",
@@ -19,7 +16,7 @@ const FILES = [
 ];
 
 for (const suite of ["bookworm", "trixie", "sid"]) {
-  test(`off-site backups work with the restic of ${suite}`, async (t) => {
+  Deno.test(`off-site backups work with the restic of ${suite}`, async (t) => {
     await ensureOnly(silentProgress, ["restic"]);
     const restic = await debianRestic(suite);
     const version = (await must([restic, "version"])).split(" ")[1];

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { installLine } from "../../scripts/lab/real_image.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { CREATE, Desk } from "./support/desk.ts";
-import { stepsInTurn } from "../support/walk_length.ts";
+import { CREATE, Desk } from "../long/support/desk.ts";
 
 Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reboot, and logs with priorities", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, bare: true, real: true });
@@ -25,9 +24,7 @@ Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reb
     await desk.must(`${CREATE} web && virtx vm start web && virsh autostart "$(virsh list --uuid)"`);
   });
 
-  const step = stepsInTurn(t, 3);
-
-  await step("virtxd is restarted when it is killed, or does not answer; its guests go on", async () => {
+  await t.step("virtxd is restarted when it is killed, or does not answer; its guests go on", async () => {
     const guests = await desk.guests();
     for (const signal of ["KILL", "STOP"]) {
       const pid = await desk.property("MainPID");
@@ -39,7 +36,7 @@ Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reb
     await desk.shows("virtx vm list", /\bweb\b.*running/);
   });
 
-  await step("the journal has the priority of each line", async () => {
+  await t.step("the journal has the priority of each line", async () => {
     await desk.must("systemctl restart libvirtd");
     await desk.shows(
       "journalctl -u virtxd -p warning -o cat",
@@ -48,7 +45,7 @@ Deno.test("on a Debian with systemd, virtxd starts, is restarted, survives a reb
     assert.doesNotMatch(await desk.must("journalctl -u virtxd -p warning -o cat"), /"level":"info"/);
   });
 
-  await step("after a boot virtxd and its VMs are back", async () => {
+  await t.step("after a boot virtxd and its VMs are back", async () => {
     // It has nothing that would shut down, for which libvirt would wait.
     await desk.must("virtx vm kill web --yes");
     await desk.reboot();

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { Workspace } from "../../../support/opentofu.ts";
-import { KernelHosts, POOL_LUN, PORTAL, TARGET } from "../../support/kernel_hosts.ts";
+import { KernelHosts, POOL_LUN, PORTAL, TARGET } from "../../../long/support/kernel_hosts.ts";
 
 Deno.test("OpenTofu manages an LVM pool", async (t) => {
   const step = dependentSteps(t);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { LIBVIRT_SETTINGS } from "../../lib/setup/lease_plan.ts";
 import { inFreshRoot } from "../fresh/support/fresh_root.ts";
-import { commandsOf } from "./support/procedures.ts";
+import { commandsOf } from "../long/support/procedures.ts";
 
 const PACKAGES = "libvirt-daemon-system qemu-system-x86 qemu-utils ovmf serf sanlock libvirt-sanlock";
 
