@@ -32,8 +32,7 @@ import type { VaultHost } from "./server/vault/site.ts";
 import type { BackupServices } from "./server/targets.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.ts";
-import { JOB_VMS_CAPABILITY, JobRuns } from "./server/job_runs.ts";
-import { lacksCapability, requireOnAllHosts } from "../../api/upgraded_hosts.ts";
+import { JobRuns } from "./server/job_runs.ts";
 import { addProtectionOperation } from "./routes/protection.ts";
 
 export const backupsFeature: ServerFeature<BackupService & { readonly vaults: VaultService }> = {
@@ -77,18 +76,8 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
     const { endpoints, tracking, inventory, vms, scheduling, definitionOf, signer, catchUp, clock } = api;
     const { objects, offsite, vaults } = service;
     const owners = api.data?.owners;
-    const runsJobs = (host: string): boolean => api.peerOf(host)?.capabilities.has("backup_jobs") ?? true;
-    const allAnnounceRenames = (): boolean =>
-      [...inventory.hosts()].every(({ uuid }) =>
-        api.peerOf(uuid)?.capabilities.has("backup_renames") ?? true
-      );
-    const requireEverywhere = (capability: string, what: string): void =>
-      requireOnAllHosts(api, capability, what);
-    const runs = new JobRuns({
-      ...api,
-      service,
-      isOlder: (host) => lacksCapability(api, host, JOB_VMS_CAPABILITY),
-    });
+    const isPrototype = (host: string): boolean => api.peerOf(host)?.prototype ?? false;
+    const runs = new JobRuns({ ...api, service, isPrototype });
     addTrackingOperation(api, service);
     addBackupOperations(endpoints, {
       releasingBitmaps: bitmapRelease(api, service),
@@ -96,7 +85,6 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       tracking,
       inventory,
       owners,
-      allAnnounceRenames,
     });
     addProtectionOperation(api, service);
     addRestoreOperations(endpoints, {
@@ -107,15 +95,13 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       definitionOf,
       scheduling,
       owners,
-      requireEverywhere,
     });
     addBackupJobOperations(endpoints, {
       ...objects,
       inventory,
-      runsJobs,
+      isPrototype,
       clock,
       runs,
-      requireEverywhere,
       skippedDisks: () => service.skippedDisks(),
     });
     addBackupTargetOperations(endpoints, {
@@ -124,7 +110,6 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       tracking,
       signer,
       catchUp,
-      requireEverywhere,
     });
     addVaultOperations(api, vaults);
     addVaultProtocolOperations(api, () => vaults.load());
@@ -137,12 +122,7 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
     backupJobs: kinds.of(BACKUP_JOBS),
     backupTargets: kinds.of(BACKUP_TARGETS),
     slots: new WorkSlots(tree, hostUuid),
-    olderHosts: () =>
-      [...inventory.hosts()].filter(({ uuid }) => {
-        const capabilities = core.cluster.member(uuid)?.peer.capabilities;
-        // A prototype host has no capabilities, and never reads a backup.
-        return uuid !== hostUuid && !!capabilities?.size && !capabilities.has("backup_folding");
-      }).map(({ def }) => def.name),
+    olderHosts: () => [],
     async identity() {
       const { id } = storage;
       const idFile = await files.lstat(tree.at(ID_FILE));

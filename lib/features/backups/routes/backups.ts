@@ -162,8 +162,6 @@ export function addBackupOperations(
     readonly tracking: Tracking;
     readonly inventory: Pick<Inventory, "vm" | "vms" | "hosts">;
     readonly owners?: Pick<VmOwners, "of" | "ofAll" | "tagsFor"> | undefined;
-    /** Whether every host tells the others when a VM's backups change their name. */
-    readonly allAnnounceRenames: () => boolean;
     readonly releasingBitmaps: BitmapRelease;
   },
 ): void {
@@ -285,7 +283,7 @@ export function addBackupOperations(
     },
     ({ exchange, request: { signal }, query: { deleted, vmname: vmName, former, cached, ...query } }) => {
       const vm = deleted === "true" ? (vm: string) => !o.inventory.vm(vm) : undefined;
-      const isCached = cached === "true" && o.allAnnounceRenames();
+      const isCached = cached === "true";
       return list(exchange.principal, {
         ...query,
         vm,

@@ -23,7 +23,7 @@ import { int32, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { Endpoints } from "../../../api/pipeline/endpoints.ts";
 import { addObjectEdit } from "../../../api/pipeline/object_change.ts";
-import { JOB_DRILLS_CAPABILITY, JOB_VMS_CAPABILITY, type JobRuns } from "../server/job_runs.ts";
+import type { JobRuns } from "../server/job_runs.ts";
 import { JobRunSchema } from "../schema/job_runs.ts";
 import type { SkippedDisks } from "../server/skipped_disks.ts";
 
@@ -44,16 +44,15 @@ const ListSchema = z.object({
 /** Operations on backup jobs. Any host answers. */
 export function addBackupJobOperations(
   endpoints: Endpoints,
-  { backupJobs, backupTargets, inventory, clock, runsJobs, runs, requireEverywhere, skippedDisks }:
+  { backupJobs, backupTargets, inventory, clock, isPrototype, runs, skippedDisks }:
     & BackupObjects
     & {
       readonly skippedDisks: () => Promise<readonly SkippedDisks[]>;
       readonly inventory: Inventory;
       readonly clock: Clock;
       readonly runs: JobRuns;
-      readonly requireEverywhere: (capability: string, what: string) => void;
-      /** False for a host of an older version. */
-      readonly runsJobs: (host: string) => boolean;
+      /** A host of openSUSE/virtx runs no jobs. */
+      readonly isPrototype: (host: string) => boolean;
     },
 ): void {
   const edits = new JobEdits<StoredJob>("backup", clock);
@@ -82,7 +81,7 @@ export function addBackupJobOperations(
     const jobs = await endpoints.onStorage(msg`list the backup jobs`, () => backupJobs.all());
     const { nextRun } = await import("../../../model/storage/calendar.ts"), covered = new Set<string>();
     const items = Array.from(jobs.values(), (job) => {
-      const vms = vmsOfJob(inventory, job).filter(({ host }) => runsJobs(host));
+      const vms = vmsOfJob(inventory, job).filter(({ host }) => !isPrototype(host));
       for (const { uuid } of vms) covered.add(uuid);
       return { ...job, vms: vms.length, next: job.enabled ? nextRun(job, clock()) : 0 };
     });
@@ -116,9 +115,6 @@ export function addBackupJobOperations(
     async check(input) {
       const { pool = SHARED_ROOT, target } = input.body;
       await edits.check(input);
-      // An older host would back up all that the selector matches.
-      if (input.body.only?.length) requireEverywhere(JOB_VMS_CAPABILITY, "name the VMs of a backup job");
-      if (input.body.testdays) requireEverywhere(JOB_DRILLS_CAPABILITY, "give a backup job drills");
       const message = backupRuleProblem({ name: BACKUP_FIELDS.pool, value: pool });
       if (message) throw invalidRequest([fieldIssue("pool", message)]);
       if (target && !await backupTargets.of(target)) {

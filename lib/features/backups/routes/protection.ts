@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { requireOnAllHosts } from "../../../api/upgraded_hosts.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondEmpty } from "../../../http/respond.ts";
 import { DRY_RUN, type Mode } from "../../../model/dry_run.ts";
@@ -8,9 +7,6 @@ import { BACKUP_NAME, BACKUP_NOTE_MAX, type BackupLabels } from "../../../model/
 import { flag, text } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { LazyBackups } from "../server/use_cases.ts";
-
-/** The retention of a host without it would delete a protected backup. */
-const PROTECTION_CAPABILITY = "backup_protection";
 
 const BackupLabelsSchema = z.strictObject({
   protected: flag("Exempt it from retention, and refuse to delete it").optional(),
@@ -23,7 +19,6 @@ const BackupLabelsSchema = z.strictObject({
 /** It is for administrators, like deletion: a protected backup takes room beyond what its job allows. */
 export function addProtectionOperation(api: RouteContext, service: LazyBackups): void {
   const label = async (vm: string, name: string, labels: BackupLabels, mode?: Mode): Promise<void> => {
-    if (labels.protected) requireOnAllHosts(api, PROTECTION_CAPABILITY, "protect a backup");
     await (await service.backups()).label(vm, name, labels, mode);
   };
 

@@ -21,9 +21,6 @@ import type { Tracking } from "../../../api/pipeline/tracking.ts";
 import { RETENTION_FIELDS } from "../../../wire/jobs.ts";
 import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 
-/** An older host would prune a target without extending its locks. */
-const LOCKS_CAPABILITY = "backup_locks";
-
 interface OffsiteUseCases extends BackupObjects {
   readonly offsite: () => Promise<Offsite>;
 }
@@ -109,11 +106,10 @@ const TransferSchema = z.object({
 /** Operations on off-site targets. Any host runs restic, and the host with the CA stores credentials. */
 export function addBackupTargetOperations(
   endpoints: Endpoints,
-  { offsite, backupTargets, tracking, signer: at, catchUp, requireEverywhere }: OffsiteUseCases & {
+  { offsite, backupTargets, tracking, signer: at, catchUp }: OffsiteUseCases & {
     readonly tracking: Tracking;
     readonly signer: () => string | undefined;
     readonly catchUp: () => Promise<void>;
-    readonly requireEverywhere: (capability: string, what: string) => void;
   },
 ): void {
   const path = "/backup-targets/{name}", targets = async () => (await offsite()).targets;
@@ -159,7 +155,6 @@ export function addBackupTargetOperations(
     kind: backupTargets.kind,
     current: ({ name }) => backupTargets.of(name),
   }, async ({ name, body: { login, settings = {}, asof: asOf } }, mode, user) => {
-    if (settings.lockdays) requireEverywhere(LOCKS_CAPABILITY, "lock a backup target");
     const { created, warning } = await (await targets()).add(checked(name), login, settings, user, {
       ...mode,
       asOf,
@@ -182,7 +177,6 @@ export function addBackupTargetOperations(
     body: { schema: Settings, example: { keep: { daily: 30 } } },
     failures: ["not_found", "conflict", "stale", "storage", "unavailable", "timeout"],
   }, async ({ name, body }, mode) => {
-    if (body.lockdays) requireEverywhere(LOCKS_CAPABILITY, "lock a backup target");
     return await endpoints.onStorage(
       msg`change the backup targets`,
       async () => (await targets()).set(name, body, mode),

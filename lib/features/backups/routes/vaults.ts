@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { addObjectChange } from "../../../api/pipeline/object_change.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
-import { requireOnAllHosts } from "../../../api/upgraded_hosts.ts";
 import { invalidRequest } from "../../../http/body.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
@@ -13,11 +12,6 @@ import * as schema from "../schema/vaults.ts";
 import { VAULTS } from "../server/objects.ts";
 import type { VaultService } from "../server/vault/service.ts";
 import type { Vaults } from "../server/vault/vaults.ts";
-
-/** A host without it would fold pulled backups into ordinary ones, and restore them without asking. */
-const VAULTS_CAPABILITY = "vaults";
-/** A host without it would pull all VMs, and drop the choice when it changes a source. */
-const VAULT_SELECTION_CAPABILITY = "vault_selection";
 
 /** Operations on the vaults of this cluster, and on the sources of this vault. */
 export function addVaultOperations(
@@ -36,9 +30,6 @@ export function addVaultOperations(
   const changing = { ...common, path, kind: VAULTS, current };
   const pullingHost = async (input: { readonly name: string }): Promise<string | undefined> =>
     (await endpoints.onStorage(msg`read the vaults`, () => current(input)))?.source?.host;
-  const requireSelection = ({ selector, exclude }: schema.UpdateOptions): void => {
-    if (selector || exclude) requireOnAllHosts(api, VAULT_SELECTION_CAPABILITY, "choose the VMs of a vault");
-  };
 
   endpoints.add({
     ...common,
@@ -95,8 +86,6 @@ export function addVaultOperations(
     at: signer,
     catchUp,
   }, async ({ name, body }, mode, user) => {
-    requireOnAllHosts(api, VAULTS_CAPABILITY, "pull backups");
-    requireSelection(body);
     await (await load()).add(checked(name), body, user, mode);
   });
 
@@ -108,7 +97,6 @@ export function addVaultOperations(
     description: "Omitted fields keep their values, also within keep.",
     body: { schema: schema.UpdateOptions, example: { keep: { monthly: 12 } } },
   }, async ({ name, body }, mode) => {
-    requireSelection(body);
     await use((vaults) => vaults.update(name, body, mode));
   });
 

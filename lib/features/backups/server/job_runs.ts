@@ -11,10 +11,6 @@ import { JobRunSchema, type JobVm, type RunOutcome } from "../schema/job_runs.ts
 import type { StoredJob } from "../schema/jobs.ts";
 import { jobOf, type PlanStatus } from "./plans.ts";
 
-/** A host with it obeys the `only` of a job, and reports on requested runs. */
-export const JOB_VMS_CAPABILITY = "backup_job_vms";
-export const JOB_DRILLS_CAPABILITY = "job_drills";
-
 const HOSTS_AT_ONCE = 32;
 const ANSWER_MS = 5_000;
 const WAITING: RunOutcome = { state: "waiting", backup: "", reason: "" };
@@ -23,7 +19,7 @@ interface Options {
   readonly inventory: Inventory;
   readonly hostUuid: string;
   readonly forwarder: Pick<Forwarder, "read">;
-  readonly isOlder: (host: string) => boolean;
+  readonly isPrototype: (host: string) => boolean;
   readonly service: { readonly backupPlans: Iterable<PlanStatus>; readonly wake: () => void };
 }
 
@@ -64,10 +60,10 @@ export class JobRuns {
   }
 
   async #ask(host: string, job: StoredJob, signal: AbortSignal): Promise<readonly JobVm[]> {
-    const { hostUuid, forwarder, isOlder } = this.o;
+    const { hostUuid, forwarder, isPrototype } = this.o;
     if (host === hostUuid) return this.onThisHost(job);
-    if (isOlder(host)) {
-      throw new VirtxError("conflict", msg`its host is not upgraded; see [virtx backup list]`);
+    if (isPrototype(host)) {
+      throw new VirtxError("conflict", msg`its host runs openSUSE/virtx, which makes no backups`);
     }
     const path = `/backup-jobs/${encodeURIComponent(job.name)}/run?host=${host}`;
     const run = JobRunSchema.safeParse(await forwarder.read(host, path, ANSWER_MS, signal)).data;

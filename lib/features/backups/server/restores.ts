@@ -32,10 +32,9 @@ import { definitionTag, type Precondition } from "../../../vm/local/definition_t
 import type { OperationControl, WorkflowControl } from "../../../vm/operations/operation_handle.ts";
 import type { VmOwners } from "../../../vm/ownership/vm_owners.ts";
 import type { LazyBackups } from "./use_cases.ts";
-import { type DiskStream, STREAMS_CAPABILITY } from "../../../model/disk_stream.ts";
+import type { DiskStream } from "../../../model/disk_stream.ts";
 import type { LiveRestores } from "./live_restores.ts";
 import type { CheckedChange, Workflow } from "../../../vm/interfaces/workflow.ts";
-import { ISOLATION_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import type { Pools } from "../../../storage/pools.ts";
 
 interface RestoreRequest {
@@ -64,8 +63,6 @@ export interface RestoresOptions {
     liveRestores(): Promise<Pick<LiveRestores, "plan">>;
   };
   readonly owners?: Pick<VmOwners, "of" | "tagsFor"> | undefined;
-  /** @throws VirtxError conflict: a host lacks the capability */
-  readonly requireEverywhere?: (capability: string, what: string) => void;
 }
 
 interface Planned extends RestorePlan {
@@ -259,9 +256,7 @@ export class Restores {
 
   /** A restore never ends an isolation. */
   #isolation({ isolated }: DiskChoice): { readonly isolated?: true } {
-    if (!isolated) return {};
-    this.#o.requireEverywhere?.(ISOLATION_CAPABILITY, "restore a VM in isolation");
-    return { isolated };
+    return isolated ? { isolated } : {};
   }
 
   async #streams({ vmdef }: RestorePlan, { live, bandwidth }: DiskChoice): Promise<readonly DiskStream[]> {
@@ -269,7 +264,6 @@ export class Restores {
       throw new VirtxError("invalid", msg`A bandwidth limit needs a live restore (--live)`);
     }
     if (!live) return [];
-    this.#o.requireEverywhere?.(STREAMS_CAPABILITY, `restore VM "${vmdef.name}" live`);
     return await (await this.#o.service.liveRestores()).plan(vmdef, bandwidth ?? 0);
   }
 }

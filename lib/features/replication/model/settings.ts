@@ -17,9 +17,6 @@ export interface Settings {
   readonly startalone?: boolean | undefined;
 }
 
-/** The capability of hosts that know `startalone`, shared remotes, and the modes of a switchover. */
-export const LINKED_SERVERS_CAPABILITY = "linked_servers";
-
 /** The capability of hosts that check a switchover before they have a replica of the VM. */
 export const FIRST_SWITCHOVER_CAPABILITY = "first_switchover";
 

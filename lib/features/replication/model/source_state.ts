@@ -4,9 +4,6 @@ import { OFF } from "../../../model/cluster/desired_state.ts";
 import { Runstate } from "../../../model/enums.ts";
 import type { GuestEnd } from "../../../model/guest_end.ts";
 
-/** The capability of hosts that take reports of these states, and run a last cycle before a promotion. */
-export const SOURCE_STATES_CAPABILITY = "replica_states";
-
 export const SOURCE_STATES = ["running", "stopped", "deleted"] as const;
 export type SourceState = typeof SOURCE_STATES[number];
 

@@ -6,8 +6,6 @@
  */
 import { KEEP_MAX } from "./settings.ts";
 
-/** The capability of hosts that hold points, and keep discarded replicas. */
-export const TRASH_CAPABILITY = "replica_trash";
 export const TRASH_DAYS_MAX = 365;
 
 const DAY_MS = 86_400_000;

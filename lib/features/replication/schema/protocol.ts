@@ -132,7 +132,7 @@ export const Committed = z.object({
   point: Uuid,
   obstacle: z.string(),
   obstacle_fields: MessageFieldsSchema,
-  losses: LossesSchema.optional(),
+  losses: LossesSchema,
 })
   .openapi("ReplicaCommitted");
 
@@ -210,7 +210,7 @@ export const Outcome = z.object({
   losses: LossesSchema.optional(),
   /** Only from a check: the jobs, groups, forwards and teams that the VM gets there. */
   associations: z.array(z.object({ kind: z.string(), name: z.string() })).readonly().optional(),
-  /** Set by a check that knows `keepsFirewall`. */
+  /** Set by each check. Without it, a source of 0.7.0 compares the firewalls itself. */
   comparesFirewalls: z.boolean().optional(),
   /** Why the VM has not started, although it is there. */
   failure: z.string().optional(),

@@ -20,7 +20,7 @@ import type { Site } from "./common/site.ts";
 import { SharedServers } from "./sharing/shared_servers.ts";
 import { Visitors } from "./sharing/visitors.ts";
 import { failBack } from "./source/demotion.ts";
-import { endAfterMove, enrol, unawareHosts, withdraw } from "./source/enrolment.ts";
+import { endAfterMove, enrol, prototypeHosts, withdraw } from "./source/enrolment.ts";
 import { requireRightToStart } from "./source/guard.ts";
 import { Handovers } from "./source/handovers.ts";
 import { Selections } from "./source/selections.ts";
@@ -180,7 +180,7 @@ export class Replicator implements AsyncDisposable {
     this.#greet();
     this.#selections.enrolNew();
     const faults = [
-      ...faultsOf(this.site, this.statuses(own), unawareHosts(this.site)),
+      ...faultsOf(this.site, this.statuses(own), prototypeHosts(this.site)),
       ...discardFaults(this.site, own, remotes),
       ...this.#selections.faults,
       ...this.#twins.faults(),

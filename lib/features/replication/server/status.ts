@@ -102,11 +102,11 @@ export function discardFaults(
   return faults;
 }
 
-/** The faults by their causes. @param unaware the hosts of older versions */
+/** The faults by their causes. @param prototypes the hosts of openSUSE/virtx */
 export function faultsOf(
   { monitor, clock }: Pick<Site, "monitor" | "clock">,
   statuses: readonly Status[],
-  unaware: readonly string[],
+  prototypes: readonly string[],
 ): ReadonlyMap<string, Fault> {
   const faults = new Map<string, Fault>();
   for (const status of statuses) {
@@ -144,8 +144,8 @@ export function faultsOf(
       faults.set(`${vm} replica_unfit`, { code: "replica_unfit", subject, reason, ...atRemote });
     }
   }
-  if (unaware.length > 0 && statuses.some(({ record }) => !receives(record.role))) {
-    const reason = `${listed(unaware)} could start replicated VMs without asking their remotes`;
+  if (prototypes.length > 0 && statuses.some(({ record }) => !receives(record.role))) {
+    const reason = `${listed(prototypes)} could start replicated VMs without asking their remotes`;
     faults.set("hosts", { code: "replication_unguarded", subject: "cluster", reason });
   }
   return faults;

@@ -11,8 +11,7 @@ import { byName } from "../../../../std/by_name.ts";
 import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { receives } from "../../model/roles.ts";
-import { CONFIRMATION_MS, LINKED_SERVERS_CAPABILITY } from "../../model/settings.ts";
-import { TRASH_CAPABILITY } from "../../model/trash.ts";
+import { CONFIRMATION_MS } from "../../model/settings.ts";
 import { msg, withFields } from "../../../../model/message.ts";
 import type * as api from "../../schema/api.ts";
 import type { Remote } from "../../schema/objects.ts";
@@ -209,7 +208,6 @@ export class RemoteAdministration {
   }
 
   async #requireShareable(): Promise<void> {
-    this.#requireUpgradedHosts(LINKED_SERVERS_CAPABILITY, "--share");
     if (!await this.#site.apiPorts.isVault?.()) return;
     throw new VirtxError("conflict", "This server is a vault, so no other may have a way into it");
   }
@@ -258,12 +256,9 @@ export class RemoteAdministration {
     if (host !== undefined && inventory.host(host) === undefined) {
       throw new VirtxError("no_such_host", `There is no host ${host}`);
     }
-    if (host !== undefined && cluster.member(host)?.peer.capabilities.has("replication") === false) {
-      throw new VirtxError("conflict", "The version of that host does not support replication");
+    if (host !== undefined && cluster.member(host)?.peer.prototype) {
+      throw new VirtxError("conflict", "That host runs openSUSE/virtx, which has no replication");
     }
-    if (bitrate) this.#requireUpgradedHosts("remote_bandwidth", "bandwidth");
-    if (trashdays) this.#requireUpgradedHosts(TRASH_CAPABILITY, "trash");
-    if (acceptsmemory) this.#requireUpgradedHosts(LINKED_SERVERS_CAPABILITY, "--accept-memory");
     const remote = {
       ...old,
       name,
@@ -279,19 +274,6 @@ export class RemoteAdministration {
       throw new VirtxError("no_such_pool", `There is no file pool at ${pool}`);
     }
     return remote;
-  }
-
-  #requireUpgradedHosts(capability: string, setting: string): void {
-    const { inventory, cluster } = this.#site;
-    const older = [...inventory.hosts()].filter(({ uuid }) => {
-      const capabilities = cluster.member(uuid)?.peer.capabilities;
-      return capabilities?.has("replication") === true && !capabilities.has(capability);
-    }).map(({ def }) => def.name);
-    if (older.length === 0) return;
-    throw new VirtxError(
-      "conflict",
-      `Upgrade ${listed(older)} first: older hosts ignore a remote's ${setting}`,
-    );
   }
 
   /** @throws VirtxError pool_locks_failed: the pool that is chosen for replicas takes no new disks */

@@ -6,7 +6,7 @@ import { msg } from "../../../../model/message.ts";
 import { byName } from "../../../../std/by_name.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { homeOf } from "../../../../model/access/visitor.ts";
-import { CHECKED_VISITS_CAPABILITY, lesserRole } from "../../model/sharing.ts";
+import { lesserRole } from "../../model/sharing.ts";
 import type { Remote } from "../../schema/objects.ts";
 import * as sharing from "../../schema/sharing.ts";
 import type { Site } from "../common/site.ts";
@@ -65,8 +65,7 @@ export class SharedServers {
     vm: string | undefined,
   ): Promise<z.DataOf<typeof sharing.Login>> {
     const user = requireUnscoped(principal);
-    const canConfirm = this.#remotes.greeting.capabilities?.includes(CHECKED_VISITS_CAPABILITY);
-    const login = canConfirm ? referenceTo(user, request, this.#site.hostUuid) : undefined;
+    const login = referenceTo(user, request, this.#site.hostUuid);
     const remote = await this.#remotes.named(name);
     const home = this.#homeOf(user);
     if (home !== undefined && home !== remote.id) {

@@ -8,7 +8,6 @@ import { KeyedMutex } from "../../../../std/mutex.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { creatorFor, homeOf } from "../../../../model/access/visitor.ts";
 import {
-  CHECKED_VISITS_CAPABILITY,
   LEASE_MS,
   lesserRole,
   nextExpiry,
@@ -35,7 +34,7 @@ const VIEW_AUDIT_MS = 3_600_000;
 
 type Request = z.DataOf<typeof TokenRequest>;
 type VisitorSite = Pick<Site, "access" | "clock" | "inventory" | "problems" | "cluster" | "log">;
-type VisitorRemotes = Pick<Remotes, "withId" | "shareOf" | "link" | "greeting">;
+type VisitorRemotes = Pick<Remotes, "withId" | "shareOf" | "link">;
 
 /** Lets the users of the remotes with which this cluster is shared look and sign in. */
 export class Visitors {
@@ -102,15 +101,12 @@ export class Visitors {
     if (this.#access.tokens.filter((token) => homeOf(token) === id).length >= VISITORS_MAX) {
       throw new VirtxError("conflict", `it has ${VISITORS_MAX} tokens of this cluster's users already`);
     }
-    // A holder of version 0.6 would drop the login from the list, and so end the visit early.
-    const canCheck = this.#remotes.greeting.capabilities?.includes(CHECKED_VISITS_CAPABILITY);
-    const visit = canCheck ? login : undefined;
     const { text, token: { name, created } } = await this.#access.createToken({
       name: visitorName(person, remote.name, crypto.randomUUID().slice(0, 6)),
       role: lesserRole(role, await this.#requireShare(remote)),
-      expires: this.#site.clock() + (visit === undefined ? VISIT_MS : LEASE_MS),
+      expires: this.#site.clock() + (login === undefined ? VISIT_MS : LEASE_MS),
       by: creatorFor(remote),
-      visit,
+      visit: login,
     });
     return { name, token: text, expires: created + VISIT_MS };
   }

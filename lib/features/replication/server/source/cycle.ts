@@ -8,12 +8,11 @@ import { fromRemote } from "../remotes/link.ts";
 import { Begun, Committed, Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { requireUpgradedRemote } from "../common/upgrades.ts";
 import { capture } from "./capture.ts";
 import { announcedDisks, requireNoAutostart, sourceDisks, stampOf } from "./disks.ts";
 import { Transfer, type TransferOptions } from "./transfer.ts";
 import { Verifying, type VerifyStep } from "./verifying.ts";
-import { recordLosses, reportOf, uncheckedLosses } from "./report.ts";
+import { recordLosses, reportOf } from "./report.ts";
 
 /** A comparison, the changes made during it, the same for a repair, and room for a start or a lost bitmap. */
 const PASSES_MAX = 6;
@@ -78,8 +77,6 @@ export async function runCycle(
     if (!isAway(error) && !signal.aborted) await remotes.consult(record);
     throw error;
   });
-  // Only now, so that a VM that waits for an upgrade still learns of a promotion.
-  await requireUpgradedRemote(remotes, record.remote, await hypervisor.definition(vm));
   const transfer = new Transfer({
     link,
     session: begun.session,
@@ -138,8 +135,6 @@ export async function runCycle(
       continue;
     }
     bases = next;
-    // The definition may have changed during the cycle.
-    await requireUpgradedRemote(remotes, record.remote, new TextDecoder().decode(instant.state.get("xml")));
     const state = await transfer.sendState(instant.state, begun.state);
     await fault?.("replication.sent");
     if (!record.isArmed) await arm(site, record);
@@ -163,7 +158,7 @@ export async function runCycle(
       msg`remote "${link.target.name}": ${fromRemote(messageAt(committed, "obstacle"))}`;
     await fault?.("replication.committed");
     await verifying.save(outcome);
-    await recordLosses(site, record, losses ?? uncheckedLosses(reported));
+    await recordLosses(site, record, losses);
     return {
       point,
       session: begun.session,

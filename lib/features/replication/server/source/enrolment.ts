@@ -17,7 +17,6 @@ import { Done } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { excludeFromSelections } from "../remotes/selections.ts";
 import { filePools, replaceRecord, type Site } from "../common/site.ts";
-import { requireLinkedServers, requireUpgradedRemote } from "../common/upgrades.ts";
 import { dropCheckpoints, pinnedCheckpoints, requireNoAutostart, sourceDisks } from "./disks.ts";
 import type { Senders } from "./senders.ts";
 import { readTracking, writeTracking } from "../common/tracking.ts";
@@ -26,10 +25,10 @@ import { coded } from "../../../../model/message_codes.ts";
 
 const VERB = "replicate";
 
-/** The names of the hosts that would start a replicated VM without asking its remote. */
-export function unawareHosts({ inventory, cluster }: Site): readonly string[] {
+/** The names of the hosts of openSUSE/virtx, which would start a replicated VM without asking its remote. */
+export function prototypeHosts({ inventory, cluster }: Site): readonly string[] {
   return [...inventory.hosts()]
-    .filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has("replication") === false)
+    .filter(({ uuid }) => cluster.member(uuid)?.peer.prototype)
     .map(({ def }) => def.name);
 }
 
@@ -104,8 +103,6 @@ export async function recordFor(
 /** Whoever promotes the replica has to be warned, so the remote must know the setting. Returns warnings. */
 async function checkStartAlone(remotes: Remotes, record: Replication): Promise<readonly string[]> {
   try {
-    await requireLinkedServers(remotes, record.remote, "--start-alone");
-    // Its capabilities may be known from before it fell silent.
     await remotes.ask(record);
     return [];
   } catch (error) {
@@ -148,16 +145,15 @@ async function firstRecord(
   if (remote === undefined) {
     throw new VirtxError("invalid", msg`name a remote with --to; see [virtx remote list]`);
   }
-  const unaware = unawareHosts(site);
-  if (unaware.length > 0) {
+  const prototypes = prototypeHosts(site);
+  if (prototypes.length > 0) {
     throw new VirtxError(
       "conflict",
-      `${listed(unaware)} could start it without asking the remote; upgrade first`,
+      `${listed(prototypes)} could start it without asking the remote; install virtxd there first`,
     );
   }
   await sourceDisks(site, vm, { isNew: true });
   await requireNoAutostart(site, vm);
-  await requireUpgradedRemote(remotes, remote, await site.hypervisor.definition(vm));
   const record = {
     vm,
     name: site.vms.nameOf(vm),

@@ -13,14 +13,13 @@ import type { WorkflowControl } from "../../../../vm/operations/operation_handle
 import type * as z from "../../../../wire/zod.ts";
 import { differenceText } from "../../client/replicas.ts";
 import { afterYielding } from "../../model/roles.ts";
-import { FIRST_SWITCHOVER_CAPABILITY, withChange } from "../../model/settings.ts";
+import { withChange } from "../../model/settings.ts";
 import { msg } from "../../../../model/message.ts";
 import type { SwitchoverOptions } from "../../schema/api.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { Outcome, type Takeover } from "../../schema/protocol.ts";
 import type { Remotes } from "../remotes/remotes.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { requireLinkedServers, requireUpgradedRemote } from "../common/upgrades.ts";
 import { sentDefinition } from "../common/source_facts.ts";
 import { demote } from "./demotion.ts";
 import { announcedDisks, sourceDisks, stampOf } from "./disks.ts";
@@ -28,15 +27,12 @@ import { enrol, recordFor } from "./enrolment.ts";
 import type { Senders } from "./senders.ts";
 import { checkSuspension, openSavedMemory } from "./suspension.ts";
 import { Transfer } from "./transfer.ts";
-import { checkUncomparedFirewall } from "./uncompared_firewall.ts";
-import { reportOf, uncheckedLosses } from "./report.ts";
+import { reportOf } from "./report.ts";
 import { boundedLosses } from "../../schema/losses.ts";
 
 type Options = z.DataOf<typeof SwitchoverOptions>;
 
 interface Checked extends z.DataOf<typeof Outcome> {
-  /** The warnings that the takeover does not repeat. */
-  readonly doubts: readonly string[];
   readonly effects: readonly Effect[];
   /** Set if the guest is suspended. */
   readonly guest: RuntimeFacts | undefined;
@@ -64,11 +60,11 @@ export class Handovers {
   async check(vm: string, options: Options): Promise<readonly string[]> {
     this.#site.vms.find(vm, VERB);
     const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
-    const { losses = [], warnings, doubts } = await this.#checkAll(record, options);
+    const { losses = [], warnings } = await this.#checkAll(record, options);
     const delay = isNew || await this.#isVerified(vm)
       ? []
       : ["its replica is verified first, which reads all data"];
-    return [...boundedLosses(losses), ...warnings, ...doubts, ...delay];
+    return [...boundedLosses(losses), ...warnings, ...delay];
   }
 
   /**
@@ -122,12 +118,6 @@ export class Handovers {
     }
     const remote = name === undefined ? undefined : await this.#remotes.named(name);
     const { record, isNew } = await recordFor(this.#site, this.#remotes, this.#senders, vm, remote?.id);
-    if (isNew && !await this.#remotes.supports(record.remote, FIRST_SWITCHOVER_CAPABILITY)) {
-      throw new VirtxError(
-        "conflict",
-        msg`it has no replica, which needs all hosts of the remote upgraded; or run [virtx vm replicate] first`,
-      );
-    }
     return { record: { ...record, settings: withChange(record.settings, { pools, networks }) }, isNew };
   }
 
@@ -160,9 +150,7 @@ export class Handovers {
         const { found } = await senders.verify(vm, "resume", { control, keep: 0 });
         if (found.parts.length > 0) control.warn(`its replica ${differenceText(found)}`);
       }, control.signal);
-      const checked = await this.#checkRemote(await senders.source(vm), options);
-      for (const doubt of checked.doubts) control.warn(doubt);
-      return checked;
+      return await this.#checkRemote(await senders.source(vm), options);
     });
     const terms = {
       starts: !OFF.includes(vms.find(vm, VERB).runstate) || owed.of(vm, "start") !== undefined,
@@ -233,7 +221,7 @@ export class Handovers {
       if (warning) this.#controls.get(vm)?.warn(warning);
       return;
     }
-    // 0.6.0 had no record of a suspended guest but the promise.
+    // A promise that 0.6.0 has stored is the only record of its suspended guest.
     const isUnrecorded = outcome === "resume" && record.promise?.isSuspended && !site.owed.of(vm, "start");
     if (isUnrecorded && (await site.hypervisor.kept(vm)).managedSave) {
       await site.owed.owe(vm, { action: "start", job: "a switchover", isSuspended: true });
@@ -244,7 +232,7 @@ export class Handovers {
     });
   }
 
-  /** 0.4.0 could leave a replica wrong for good, and a switchover would make that the VM. */
+  /** A replica that 0.4.0 has written may be wrong, and a switchover would make that the VM. */
   async #isVerified(vm: string): Promise<boolean> {
     return this.#senders.stateOf(await this.#senders.source(vm)).verification.verified > 0;
   }
@@ -312,15 +300,14 @@ export class Handovers {
   }
 
   /** Returns the guest that is to be suspended. A VM that is off moves as it is. */
-  async #checkModes({ vm, remote }: Replication, options: Options): Promise<RuntimeFacts | undefined> {
-    const { suspend, no_replica, force, force_after } = options;
-    if (!suspend && !no_replica) return undefined;
-    if (suspend && (force || force_after)) {
+  async #checkModes({ vm }: Replication, options: Options): Promise<RuntimeFacts | undefined> {
+    const { suspend, force, force_after } = options;
+    if (!suspend) return undefined;
+    if (force || force_after) {
       throw new VirtxError("invalid", "a guest that is suspended is not stopped by force");
     }
-    await requireLinkedServers(this.#remotes, remote, suspend ? "--suspend" : "--no-replica");
     const hasGuest = !OFF.includes(this.#site.vms.find(vm, VERB).runstate);
-    return suspend && hasGuest ? await checkSuspension(this.#site, vm) : undefined;
+    return hasGuest ? await checkSuspension(this.#site, vm) : undefined;
   }
 
   async #checkRemote(record: Replication, options: Options): Promise<Checked> {
@@ -331,7 +318,6 @@ export class Handovers {
     const disks = hasPoint ? undefined : await announcedDisks(site, await sourceDisks(site, vm), settings);
     const link = await this.#remotes.link(remote);
     const xml = await sentDefinition(site, vm, await site.hypervisor.definition(vm));
-    await requireUpgradedRemote(this.#remotes, remote, xml);
     const keepsFirewall = !options.allow_weaker_firewall;
     const reported = await reportOf(site, vm, "fresh");
     const outcome = await link.call(
@@ -339,16 +325,8 @@ export class Handovers {
       { generation, settings, xml, disks, keepsFirewall, reported, guest },
       Outcome,
     );
-    const doubts = outcome.comparesFirewalls
-      ? []
-      : await checkUncomparedFirewall(site, xml, settings, keepsFirewall);
     const effects = await site.associations.effectsOfSwitchover(subjectOf(vm, xml), outcome.associations);
-    return {
-      ...outcome,
-      effects,
-      guest,
-      doubts: outcome.losses ? doubts : [...doubts, ...uncheckedLosses(reported)],
-    };
+    return { ...outcome, effects, guest };
   }
 
   #workflow({ force, force_after }: Options, guest: Checked["guest"], run: () => Promise<void>): Workflow {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Tells a remote what a VM has here, so that it can say what the VM would lose there. */
-import { associationsText } from "../../../../model/association.ts";
 import { subjectOf } from "../../../../vm/associations/associations.ts";
 import type { Freshness } from "../../../../vm/interfaces/hooks.ts";
 import { ASSOCIATIONS_MAX } from "../../../../wire/associations.ts";
@@ -20,12 +19,6 @@ export async function reportOf(site: Site, vm: string, freshness: Freshness): Pr
     ...all && { associations: sorted.flat().slice(0, ASSOCIATIONS_MAX) },
     losses: boundedLosses([...await lossesAtSource(site, vm), ...unknown]),
   };
-}
-
-/** For a remote of 0.4, which tells no losses and carries nothing along. */
-export function uncheckedLosses({ associations = [], losses }: SourceReport): readonly string[] {
-  if (associations.length === 0) return losses;
-  return [...losses, `the remote is not upgraded, so it may lose ${associationsText(associations)}`];
 }
 
 /** Keeps the answer of a cycle for the list of replicas. */

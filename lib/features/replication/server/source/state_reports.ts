@@ -5,7 +5,7 @@ import { inBackground } from "../../../../std/background.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { Job } from "../../../../std/regularly.ts";
-import { hasGuest, SOURCE_STATES_CAPABILITY, stateToReport } from "../../model/source_state.ts";
+import { hasGuest, stateToReport } from "../../model/source_state.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { REPORTS_MAX, type StateReport, StatesAnswer } from "../../schema/protocol.ts";
 import type { Site } from "../common/site.ts";
@@ -26,7 +26,6 @@ export class StateReports implements Disposable {
   readonly #turns = new KeyedMutex();
   /** When each remote is due for all states, on the monotonic clock. */
   readonly #repeatAt = new Map<string, number>();
-  readonly #olderRemotes = new Set<string>();
   /** By VM, as the next one. */
   readonly #told = new Map<string, StateReport>();
   #sources = new Map<string, Replication>();
@@ -62,7 +61,7 @@ export class StateReports implements Disposable {
   #sendDue(): void {
     for (const [remote, records] of Map.groupBy(this.#sources.values(), ({ remote }) => remote)) {
       const repeats = performance.now() >= (this.#repeatAt.get(remote) ?? 0);
-      if (this.#turns.isLocked(remote) || this.#olderRemotes.has(remote) && !repeats) continue;
+      if (this.#turns.isLocked(remote)) continue;
       if (repeats) this.#repeatAt.set(remote, performance.now() + REPEAT_MS);
       inBackground(this.#inTurn(remote, () => this.#send(remote, records, repeats)));
     }
@@ -83,10 +82,6 @@ export class StateReports implements Disposable {
       if (report && (repeats || !isRepeated(report) || this.#twins.isReported(record.vm))) due.push(report);
     }
     if (due.length === 0) return;
-    if (!await this.#remotes.supports(remote, SOURCE_STATES_CAPABILITY)) {
-      return void this.#olderRemotes.add(remote);
-    }
-    this.#olderRemotes.delete(remote);
     const link = await this.#remotes.link(remote);
     const options = { timeoutMs: QUESTION_MS, signal: this.#site.work.closing };
     while (due.length > 0) {

@@ -19,7 +19,6 @@ import type { Point } from "../../model/points.ts";
 import { mapped } from "../../model/settings.ts";
 import type { Replication } from "../../schema/objects.ts";
 import type { Site } from "../common/site.ts";
-import { requireUpgradedHosts } from "../common/upgrades.ts";
 import { readSourceFacts } from "../common/source_facts.ts";
 import { arrivingDisks, choosePaths } from "./arriving_disks.ts";
 import { arrivingNets, firewallLosses } from "./arriving_nets.ts";
@@ -63,7 +62,6 @@ export async function planPromotion(
   },
 ): Promise<PromotionPlan> {
   const saved = await store.definition(point);
-  requireUpgradedHosts(site.platform, saved);
   const sent = parseDomainXml(saved).def;
   const { name = sent.name, isSwitchover = false, latestXml = saved } = given;
   const departure = await departureOf(site, { vm, remote });

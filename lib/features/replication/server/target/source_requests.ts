@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Mode } from "../../../../model/dry_run.ts";
 import { isAway, VirtxError } from "../../../../model/error.ts";
-import { SOURCE_STATES_CAPABILITY } from "../../model/source_state.ts";
 import { type MessageLike, msg } from "../../../../model/message.ts";
 import type { Replication } from "../../schema/objects.ts";
 import { Done, LastCycleAnswer } from "../../schema/protocol.ts";
@@ -67,14 +66,11 @@ export class SourceRequests {
     signal: AbortSignal,
     mode: Mode,
   ): Promise<readonly MessageLike[]> {
+    if (mode.isDryRun) return [];
     const lacking = (
       why: MessageLike,
     ): readonly MessageLike[] => [msg`the writes since its last cycle stay at the source: ${why}`];
     try {
-      if (!await this.#remotes.supports(remote, SOURCE_STATES_CAPABILITY)) {
-        return lacking(msg`its version only sends them with [virtx vm switchover] or replica sync`);
-      }
-      if (mode.isDryRun) return [];
       const link = await this.#remotes.link(remote);
       const request = { id: crypto.randomUUID() };
       const options = { timeoutMs: 2 * QUESTION_MS, signal };

@@ -19,7 +19,6 @@ import { msg } from "../../../../model/message.ts";
 import { FilePool } from "../../schema/objects.ts";
 import { DiskSchema, StateDigestsSchema } from "../../schema/protocol.ts";
 import { directoryIn, filePools, type Site } from "../common/site.ts";
-import { requireUpgradedHosts } from "../common/upgrades.ts";
 import { mergeGrowthMiB } from "./merge_growth.ts";
 import type { RoomRequest } from "../../../../storage/room_promises.ts";
 import { sha256 } from "../../../../std/sha256.ts";
@@ -201,8 +200,6 @@ export class ReplicaStore {
     const digest = sha256(content);
     const xml = part === "xml" ? new TextDecoder().decode(content) : "";
     const hasUserData = userDataIn(xml) !== undefined;
-    // An older host would take a sealed definition for a damaged one.
-    if (hasUserData) requireUpgradedHosts(this.#site.platform, xml);
     const isSecret = hasUserData || part.startsWith("tpm");
     const stored = isSecret ? await this.#site.storage.tpm.seal(this.#vm, content) : content;
     await this.#home.write(digest, () => stored, PRIVATE_FILE);
