@@ -3,7 +3,6 @@ import type { Cluster } from "../client/cluster.ts";
 import { prefixGuard } from "./changes/prefix_policy.ts";
 import { catalogueOf } from "./commands/catalogue.ts";
 import type { Catalogue, Command, Context } from "./core/command.ts";
-import { compatHeadings, isCompat, withCompat } from "./core/compat.ts";
 import { ExitCode } from "./core/exit_code.ts";
 import { reportFailure, reportMistake } from "./core/failure.ts";
 import type { Input } from "./core/input.ts";
@@ -66,20 +65,19 @@ async function complete({ args, version }: Call, catalogue: Catalogue): Promise<
   return ExitCode.ok;
 }
 
-async function run(command: Command, given: Input, call: Call, catalogue: Catalogue): Promise<ExitCode> {
+async function run(command: Command, input: Input, call: Call, catalogue: Catalogue): Promise<ExitCode> {
   const colour = wantsColour(call.args);
   const out = terminalOf(Deno.stdout, colour);
   const err = terminalOf(Deno.stderr, colour);
   await using resources = new AsyncDisposableStack();
   try {
-    const input = withCompat(given, Deno.env.get("VIRTX_COMPAT"));
     const timeout = input.string("timeout");
     const timeoutMs = timeout === undefined ? undefined : parseDuration(timeout, "--timeout");
     const interrupts = resources.use(new Interrupts(timeoutMs));
     const format = parseFormat(input.string("output") ?? "table");
     const headers = !input.flag("no-headers");
     const connection: { cluster?: Promise<Cluster> } = {};
-    const printer = new Printer(out, format, headers, compatHeadings(command, input), input.flag("quiet"));
+    const printer = new Printer(out, format, headers, input.flag("quiet"));
     const prose = isForPeople(format) ? out : err;
     const context: Context = {
       program: call.program,
@@ -165,7 +163,6 @@ async function connect(
     signal,
     renews: true,
     noWait: input.flag("no-wait") && !input.flag("wait"),
-    isCompat: isCompat(input, "0.1"),
     guard: prefixGuard(command, input, { err, signal }),
     deletedVmSources: features.flatMap(({ deletedVms }) => deletedVms ?? []),
     onEffects: (effects, isDryRun) => printer.effects[isDryRun ? "predicted" : "actual"].add(effects),

@@ -48,10 +48,9 @@ export async function runAsBatch<T>(work: BatchWork<T>, options: ChangeOptions):
   }
   const route = members[0]?.route;
   if (route === undefined) return false;
+  // A host of openSUSE/virtx takes no part in batches.
   const hosts = (await ifAnswered(cluster.hosts()))?.filter(({ cstate }) => cstate === HostState.active);
-  if (!hosts?.length || !hosts.every(({ capabilities }) => capabilities?.includes("ordered_batches"))) {
-    return false;
-  }
+  if (!hosts?.length || hosts.some(({ runs }) => runs === "prototype")) return false;
   const items = members.map(({ change: { vm, body, placement }, route: own }) => ({
     uuid: vm.uuid,
     body: body ? Object(body) : undefined,

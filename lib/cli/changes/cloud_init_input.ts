@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CloudInitName, VmBootOptions, Vmdef } from "../../model/vm.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { readText } from "./text_input.ts";
 import { newUserData, USER_DATA_MAX_BYTES } from "../../model/definition/user_data.ts";
@@ -31,7 +30,7 @@ export async function cloudInitFiles(
   for (const [flag, name] of DOCUMENTS) {
     const path = input.string(flag);
     if (path === undefined) continue;
-    const value = await readText(path, { flag: `--${flag}`, isLossy: isCompat(input, "0.1", "0.2") });
+    const value = await readText(path, { flag: `--${flag}` });
     requireAtMost(BODY_MAX_BYTES, value, `--${flag}: ${JSON.stringify(path)}`);
     const problem = await documentProblem(name, value);
     if (problem !== undefined) warn(`--${flag}: cloud-init cannot use ${JSON.stringify(path)}: ${problem}`);

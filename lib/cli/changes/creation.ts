@@ -7,7 +7,6 @@ import { newNameProblem } from "../../model/definition/validate.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { generatedDisks, withFreeNumbers } from "../../model/definition/free_paths.ts";
 import { printDefinition } from "../definition/print.ts";
@@ -51,7 +50,7 @@ export async function placed(
   const wanted = input.string("host");
   if (wanted !== undefined) return { host: (await cluster.findHost(wanted)).uuid };
   if (withDisks) return { host: withDisks };
-  const best = isCompat(input, "0.1") ? undefined : await hostForNewVm(cluster, vmdef);
+  const best = await hostForNewVm(cluster, vmdef);
   return { host: best?.host ?? "", chosen: best?.name };
 }
 

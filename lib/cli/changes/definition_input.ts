@@ -6,7 +6,6 @@ import { VirtxError } from "../../model/error.ts";
 import type { CloudInit, Vmdef } from "../../model/vm.ts";
 import { once } from "../../std/once.ts";
 import type { Context } from "../core/command.ts";
-import { isCompat } from "../core/compat.ts";
 import { Input } from "../core/input.ts";
 import type { Library } from "../definition/base.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
@@ -70,24 +69,22 @@ async function cloudInitFlags(
   old?: Vmdef,
 ): Promise<CloudInit | undefined> {
   const files = listFlag(input, "ssh-key");
-  return plainCloudInit(input, files && await keysIn(files, input, context, old));
+  return plainCloudInit(input, files && await keysIn(files, context, old));
 }
 
 /** An empty file only gets a warning, unless it would take all keys from a VM. */
 async function keysIn(
   files: readonly string[],
-  input: Input,
   { err }: Pick<Context, "err">,
   old: Vmdef | undefined,
 ): Promise<readonly string[]> {
-  const isOld = isCompat(input, "0.1", "0.2");
   const keys = await Promise.all(
-    files.map((file) => readPublicKeys(file, { mayBeEmpty: true, isLossy: isOld })),
+    files.map((file) => readPublicKeys(file, { mayBeEmpty: true })),
   );
   const losesAll = keys.flat().length === 0 && Boolean(old?.cloud_init?.ssh_keys?.length);
   for (const file of files.filter((_, at) => keys[at]?.length === 0)) {
     const message = `${JSON.stringify(file)} contains no SSH key`;
-    if (losesAll && !isOld) throw new VirtxError("invalid", `${message}; --ssh-key none removes all keys`);
+    if (losesAll) throw new VirtxError("invalid", `${message}; --ssh-key none removes all keys`);
     err.line(sanitize(`warning: ${message}`));
   }
   // The rules for definitions cannot tell the new keys of a copy from those of its original.
@@ -119,20 +116,17 @@ export async function definitionReader(
   if (named.length > 1) {
     throw new VirtxError("invalid", "Specify the file as an argument or with --file, not both");
   }
-  const isOld = isCompat(input, "0.1", "0.2");
   // For an existing VM, --name would be a rename.
   const meant = input.command === "vm update"
     ? " (and no VM has this name)"
     : ` (did you mean --name ${path}?)`;
   const text = await readText(path, {
-    isLossy: isOld,
     hint: /[./]/.test(path) || input.flag("name") ? "" : meant,
   });
   const library = libraryOf(context);
   return (options) =>
     parseDefinition(text, formatOf(path, text), path === "-" ? "standard input" : path, {
       ...options,
-      oneSocket: isOld,
       os: input.string("os"),
     }, library);
 }

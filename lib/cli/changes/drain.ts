@@ -110,15 +110,15 @@ export async function printDrain(
   return problem !== "" || isDown || isOccupied ? ExitCode.refused : ExitCode.ok;
 }
 
-/** Explains the failure of a host that does not know drains. For `catch`. */
-export function unlessTooOld({ name }: Named): (error: unknown) => never {
+/** Explains the failure of an openSUSE/virtx host, which has no drains. For `catch`. */
+export function unlessPrototype({ name }: Named): (error: unknown) => never {
   return (error) => {
     const isUnknown = error instanceof VirtxError && error.code !== "no_such_host" &&
       ["not_found", "unimplemented"].includes(error.kind);
     if (!isUnknown) throw error;
     throw new VirtxError(
       "unimplemented",
-      `Host "${name}", or the queried host, runs an earlier version or openSUSE/virtx, which cannot ` +
+      `Host "${name}", or the queried host, runs openSUSE/virtx, which cannot ` +
         `drain; move its VMs with virtx vm migrate --selector host=${name}`,
       { cause: error },
     );

@@ -7,7 +7,6 @@ import { LEASE_FIELD } from "../../model/lease.ts";
 import { BACKUP_FIELDS } from "../../model/storage/backup.ts";
 import type { CloudInit } from "../../model/vm.ts";
 import { given } from "../../std/given.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { durationOf } from "../output/units.ts";
 import type { DefinitionFlags } from "../definition/flags.ts";
@@ -77,7 +76,6 @@ export function plainFlags(input: Input): DefinitionFlags {
     cpus: input.string("cpus"),
     cpuModel: input.string("cpu-model"),
     maxCpus: input.string("max-cpus"),
-    oneSocket: (input.flag("cpus") || input.flag("max-cpus")) && isCompat(input, "0.1", "0.2") || undefined,
     memory: input.string("memory"),
     maxMemory: input.string("max-memory"),
     cdrom: input.strings("cdrom"),

@@ -19,21 +19,20 @@ const STOP_MS = 10_000;
 const HOW_TO_STOP = "To stop it: virtx cluster reboot --cancel";
 
 /**
- * Undefined if the server's version leaves the sequence to its clients. It waits for the answer even after
- * Ctrl-C, because the server would begin all the same, and {@link stopReboot} must come after that.
+ * Waits for the answer even after Ctrl-C, because the server would begin all the same, and
+ * {@link stopReboot} must come after that.
  */
 export async function beginReboot(
   context: Context,
   cluster: Cluster,
   body: BodyOf<"POST /cluster/reboot">,
-): Promise<RollingReboot | undefined> {
+): Promise<RollingReboot> {
   context.signal.throwIfAborted();
   const request = requestFor("POST /cluster/reboot", { body });
   try {
     const reply = await despiteInterrupt(context, (signal) => cluster.change(request, { signal }));
     return readAs("RollingReboot", reply.body);
   } catch (error) {
-    if (error instanceof VirtxError && error.code === "not_found") return undefined;
     if (error instanceof Interrupted) context.err.line(`The rolling reboot may have begun. ${HOW_TO_STOP}`);
     throw error;
   }

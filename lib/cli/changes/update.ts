@@ -13,7 +13,6 @@ import { undoCommand } from "../../model/storage/trash.ts";
 import type { Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { diffDefinitions, type Difference } from "../definition/diff.ts";
 import { takenPaths } from "../../model/definition/free_paths.ts";
@@ -37,9 +36,8 @@ export function updating(
   input: Input,
   deletestorage = input.flag("storage"),
 ): Change {
-  // Hosts of earlier versions refuse a request with `apply`, and can only change a VM that is off anyway.
-  const byDefault = isCompat(input, "0.1") ? undefined : "now";
-  const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? byDefault;
+  // openSUSE/virtx does not know `apply`, and can only change a VM that is off.
+  const apply = OFF.includes(read.runstate) ? undefined : input.string("apply") ?? "now";
   const vmdef = withRemovedSettings(def, read.def);
   const trashed = (result: unknown): string =>
     hasSameFirmware(def, read.def) ? trashOf(result, "the removed disks are in the trash") : undoOf(result);

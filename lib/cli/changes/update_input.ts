@@ -6,7 +6,6 @@ import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts"
 import { VirtxError } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { pathOfDisk } from "../definition/disk_references.ts";
 import { ExistingVm } from "../definition/existing_vm.ts";
@@ -46,8 +45,8 @@ export async function requestedUpdate(
   });
   for (const note of context.options.quiet ? [] : existing.notes.keys()) context.err.line(sanitize(note));
   const confirmRemovals = async (): Promise<boolean> => {
-    // Scripts that edit an export have always removed devices this way, and must keep working.
-    const isScripted = (existing.namesItsDisks || isCompat(input, "0.1", "0.2")) && !canAsk(context);
+    // Scripts that edit an export remove devices this way.
+    const isScripted = existing.namesItsDisks && !canAsk(context);
     const removals = readFile ? unnamedRemovals(old, after, flags, isScripted && input.flag("storage")) : [];
     if (removals.length === 0 || input.flag("yes")) return true;
     const lacks = sanitize(`The file leaves out ${removals.map(({ what }) => what).join(", ")}.`);

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { COMPAT_VERSIONS } from "../../model/compat.ts";
 import type { Argument, Flag, Runner } from "../core/command.ts";
 
 /** Flags that every command has. */
@@ -20,12 +19,6 @@ export const COMMON_FLAGS: readonly Flag[] = [
   { name: "no-color", summary: "Print without colours (as with NO_COLOR=1, or to a pipe)" },
   { name: "quiet", short: "q", summary: "Print only the result, and errors" },
   { name: "timeout", value: "<time>", summary: "Give up after this long: 30s, 5m, 1h" },
-  {
-    name: "compat",
-    value: "<version>",
-    choices: COMPAT_VERSIONS,
-    summary: "Use the output and defaults of this version, for old scripts",
-  },
   { name: "help", short: "h", summary: "Print help" },
 ];
 

@@ -35,7 +35,6 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
       { name: "host", value: "<host>", kind: "host", summary: "Only VMs on this host" },
       {
         name: "state",
-        formerly: ["runstate"],
         short: "s",
         value: "<state>",
         choices: RUNSTATES,
@@ -101,7 +100,6 @@ const VM_VIEW_COMMANDS: readonly Command[] = [
     flags: [
       {
         name: "state",
-        formerly: ["runstate"],
         summary: "Only its state and host; works while the host is unreachable",
       },
       { name: "migration", summary: "Its current migration, or the last one" },

@@ -10,8 +10,6 @@ import { readCredentials } from "./credentials.ts";
 import { configPath, configPathIfAny } from "./paths.ts";
 
 export interface ChoiceOptions {
-  /** --compat 0.1 */
-  readonly isCompat?: boolean;
   /** --server. */
   readonly servers: string | undefined;
   /** --profile. */
@@ -95,9 +93,7 @@ export function trustOnlyGivenAuthorities(): void {
  * this order. Without any of them it is this host's own server. The credentials are those of the profile,
  * even if the servers are not. VIRTX_TOKEN with VIRTX_CA_CERT replaces every profile but that of --profile.
  */
-export async function choose({ servers, profile, env, isCompat }: ChoiceOptions): Promise<Choice> {
-  // Any local user can listen at that port, so it is only tried on request.
-  const own = isCompat ? { ...OWN, endpoints: [...OWN.endpoints, "http://127.0.0.1:8080"] } : OWN;
+export async function choose({ servers, profile, env }: ChoiceOptions): Promise<Choice> {
   const variable = profile === undefined ? env("VIRTX_API_SERVER") || undefined : undefined;
   const [given, because] = servers === undefined ? [variable, "VIRTX_API_SERVER"] : [servers, "--server"];
   if (profile === undefined && env("VIRTX_CA_CERT")) {
@@ -109,7 +105,7 @@ export async function choose({ servers, profile, env, isCompat }: ChoiceOptions)
   // The TOML library is only loaded if there is a file to read.
   if (path === undefined || !await exists(path)) {
     if (given !== undefined) return { endpoints: parseEndpoints(given), because };
-    if (named === undefined) return own;
+    if (named === undefined) return OWN;
   }
   const { profileOf, readProfiles } = await import("./profiles.ts");
   const config = configPath(env);
@@ -121,7 +117,7 @@ export async function choose({ servers, profile, env, isCompat }: ChoiceOptions)
   if (given !== undefined) {
     return { endpoints: parseEndpoints(given, scheme), because, credentials, profile: owner };
   }
-  if (name === undefined) return own;
+  if (name === undefined) return OWN;
   return {
     endpoints: profileOf(profiles, name, config).servers.flatMap((server) => parseEndpoints(server, scheme)),
     because: `profile ${name}`,

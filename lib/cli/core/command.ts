@@ -53,8 +53,6 @@ export interface Flag {
   readonly choices?: readonly string[];
   /** Other spellings of values, which are accepted but not shown: `none` for unknown. */
   readonly synonyms?: ReadonlyMap<string, string>;
-  /** Other names of the flag, which are accepted but not shown. */
-  readonly formerly?: readonly string[];
   /** Whether a number is accepted in place of a choice, as in the prototype's client. */
   readonly numbers?: boolean;
   /** Whether it can be given several times. */

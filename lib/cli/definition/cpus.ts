@@ -16,13 +16,12 @@ const KEYS = { model: [], nodes: [], sockets: [], cores: [], threads: [], online
 
 /**
  * One socket up to 255 vCPUs. Above that, the fewest equal sockets that every machine type supports.
- * @param oneSocket never more, as up to 0.2
  * @param threads per core. It must divide the total
  */
-export function defaultTopology(total: number, model: string, oneSocket = false, threads = 1): Cpudef {
+export function defaultTopology(total: number, model: string, threads = 1): Cpudef {
   const cores = total / threads;
   let sockets = 1;
-  if (!oneSocket && total > XAPIC_VCPUS_MAX && total <= VCPUS_MAX) {
+  if (total > XAPIC_VCPUS_MAX && total <= VCPUS_MAX) {
     while (sockets < cores && (cores % sockets !== 0 || total / sockets > SOCKET_VCPUS_MAX)) sockets++;
   }
   return { ...DEFAULT_CPUS, model, sockets, cores: cores / sockets, threads };
@@ -35,10 +34,9 @@ export function defaultTopology(total: number, model: string, oneSocket = false,
 export function readCpus(
   field: Field,
   base: Cpudef = DEFAULT_CPUS,
-  oneSocket = false,
 ): { cpudef: Cpudef; naming: Naming } {
   if (!field.isTable) {
-    return { cpudef: defaultTopology(field.count() ?? 1, base.model, oneSocket), naming: field.naming };
+    return { cpudef: defaultTopology(field.count() ?? 1, base.model), naming: field.naming };
   }
   const table = field.table(KEYS, "a number or a table");
   const cpudef = {

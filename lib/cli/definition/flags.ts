@@ -53,8 +53,6 @@ export interface DefinitionFlags {
   readonly cpus?: string | undefined;
   /** A number, or `none`. */
   readonly maxCpus?: string | undefined;
-  /** See defaultTopology. */
-  readonly oneSocket?: boolean | undefined;
   readonly cpuModel?: string | undefined;
   readonly memory?: string | undefined;
   /** A size, or `none`. */
@@ -299,7 +297,7 @@ class FlagReader {
     };
     if (cpus === undefined) return base;
     const value = cpus.includes("=") ? pairs(this.#issues, "--cpus", cpus) : cpus;
-    return readCpus(this.#field("--cpus", numeric(value)), base, this.#flags.oneSocket).cpudef;
+    return readCpus(this.#field("--cpus", numeric(value)), base).cpudef;
   }
 
   /** If a VM has room for more CPUs, or is to get it, --cpus says how many are plugged in. */
@@ -310,7 +308,6 @@ class FlagReader {
       defaultTopology(
         total,
         wanted.model,
-        this.#flags.oneSocket,
         total % wanted.threads === 0 ? wanted.threads : 1,
       );
     if (maxCpus === "none") return wanted.online === undefined ? wanted : simple(online);

@@ -75,8 +75,6 @@ export interface ReadOptions {
   readonly existing?: ExistingVm;
   /** The guest OS that a flag names. Its profile applies instead of that of the text. */
   readonly os?: string | undefined;
-  /** See defaultTopology. */
-  readonly oneSocket?: boolean;
 }
 
 /**
@@ -215,7 +213,7 @@ class Reader {
     const field = this.#table.get("cpus");
     if (field === undefined) return { ...DEFAULT_CPUS, cores: profileOf(this.#os)?.cpus ?? 1 };
     const base = this.#sparse ? { ...DEFAULT_CPUS, model: "" } : DEFAULT_CPUS;
-    const { cpudef, naming } = readCpus(field, base, this.#options.oneSocket);
+    const { cpudef, naming } = readCpus(field, base);
     this.#names.add("cpudef", naming);
     return cpudef;
   }

@@ -242,7 +242,6 @@ export const ENVIRONMENT: readonly Entry[] = [
   ["VIRTX_TOKEN", "With VIRTX_CA_CERT: an API token, instead of a login"],
   ["VIRTX_CA_CERT", "The cluster's CA as PEM, or a file with it"],
   ["VIRTX_CONFIG", "Another configuration file"],
-  ["VIRTX_COMPAT", "The version to behave like, as with --compat"],
   ["NO_COLOR", "If it is not empty: no colours"],
   ["VISUAL, EDITOR", "The editor for vm edit; else vi"],
 ];

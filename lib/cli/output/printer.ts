@@ -30,19 +30,16 @@ export class Printer {
   /** What was reported so far. `written`: standard output has its content already. */
   #shape: "nothing" | "list" | "object" | "written" = "nothing";
 
-  /** @param compatHeadings the columns of lists under --compat 0.1 */
   constructor(
     readonly terminal: Terminal,
     readonly format: Format,
     readonly headers: boolean,
-    readonly compatHeadings?: readonly string[],
     readonly quiet = false,
   ) {}
 
   /** Prints a list. For programs, several lists become one. */
   async list<T>(view: View<T>, items: readonly T[]): Promise<void> {
-    const columns = view.columns.filter(({ heading }) => this.compatHeadings?.includes(heading) ?? true);
-    if (isForPeople(this.format)) this.terminal.write(await this.table({ columns }, items));
+    if (isForPeople(this.format)) this.terminal.write(await this.table(view, items));
     else this.collect(view, items);
   }
 

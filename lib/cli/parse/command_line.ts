@@ -57,9 +57,7 @@ export class CommandLine {
   #long(arg: string, rest: string[]): void {
     const equals = arg.indexOf("=");
     const name = equals === -1 ? arg.slice(2) : arg.slice(2, equals);
-    const flag = this.#flags.find((each) =>
-      each.name === name || each.alias === name || each.formerly?.includes(name)
-    );
+    const flag = this.#flags.find((each) => each.name === name || each.alias === name);
     if (flag === undefined) return this.#unknown(`--${name}`);
     this.#take(flag, `--${name}`, equals === -1 ? undefined : arg.slice(equals + 1), rest);
   }

@@ -4,7 +4,6 @@ import { readProfiles } from "../config/profiles.ts";
 import { choose } from "../config/servers.ts";
 import type { Context } from "../core/command.ts";
 import { ExitCode } from "../core/exit_code.ts";
-import { isCompat } from "../core/compat.ts";
 import type { Input } from "../core/input.ts";
 import { type DetailSection, renderDetails } from "../output/details.ts";
 
@@ -13,7 +12,6 @@ export async function run({ env, printer, out }: Context, input: Input): Promise
   const path = configPath(env);
   const config = await readProfiles(path);
   const choice = await choose({
-    isCompat: isCompat(input, "0.1"),
     servers: input.string("server"),
     profile: input.string("profile"),
     env,

@@ -34,7 +34,6 @@ export async function printOperations(
 /** Operations as `operation list` prints them. */
 function operationListView(directory: Directory, context: Context): View<OperationItem> {
   const now = context.now();
-  const isCompat = context.printer.compatHeadings !== undefined;
   const vmName = operationVmNames(directory);
   const { hostName } = directory;
   return {
@@ -44,7 +43,7 @@ function operationListView(directory: Directory, context: Context): View<Operati
       { heading: "ID", text: ({ id }) => id, minWidth: 19 },
       {
         heading: "OPERATION",
-        text: ({ op, action }) => isCompat ? op : action ?? operationWord(op),
+        text: ({ op, action }) => action ?? operationWord(op),
         minWidth: 9,
         spare: 1,
       },

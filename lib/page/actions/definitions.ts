@@ -15,7 +15,6 @@ import { carryOut, type Outcome, until } from "../live/changes.ts";
 import type { Operation } from "../live/messages.ts";
 import { useObserved } from "../live/observable.ts";
 import { cluster } from "../live/store.ts";
-import { lacksFields } from "./requests.ts";
 import { secureBootConsent } from "../../model/definition/firmware.ts";
 import { withKeptDisks } from "../../model/definition/kept_disks.ts";
 import { anyHost } from "../parts/host_choices.ts";
@@ -87,12 +86,7 @@ export async function advise(
   signal: AbortSignal = new AbortController().signal,
 ): Promise<Advice> {
   const { def: vmdef, host: withDisks, notes } = await withKeptDisks(wanted, {
-    // The host that has served this page may be 0.5.0 again after a rollback.
-    pair: (body) =>
-      ask("POST /kept-disks/pairing", { body, signal }).catch((error) => {
-        if (error instanceof ApiError && error.code === "not_found") return undefined;
-        throw error;
-      }),
+    pair: (body) => ask("POST /kept-disks/pairing", { body, signal }),
     list: async () => (await ask("GET /kept-disks", { signal })).items,
   });
   const noted = (verdict: DefinitionVerdict): DefinitionVerdict => ({
@@ -161,7 +155,8 @@ export async function create(
   try {
     return await send({ ...options, start });
   } catch (error) {
-    if (!lacksFields(error, "start")) throw error;
+    // A host of openSUSE/virtx needs two requests.
+    if (!(error instanceof ApiError && error.code === "prototype_host")) throw error;
   }
   const { vm, warning } = await send(options);
   const booted = await carryOut("POST /vms/{uuid}/runstate/boot", { uuid: vm })

@@ -14,7 +14,6 @@ import { tell } from "../parts/overlays.tsx";
 import { groupedWarnings } from "../../cli/output/grouped_warnings.ts";
 import { START_ROUTE, STOP_ROUTE, withSharedBody } from "../../model/batch.ts";
 import { mayLackMemory } from "../../placement/placed_start.ts";
-import { isFieldTooNew } from "../../model/older_texts.ts";
 
 /** How long a restart waits for the guest to shut down. */
 export const SHUTDOWN_S = 600;
@@ -156,12 +155,6 @@ function report(endings: ReadonlyMap<VmRow, Ending>, { done, after }: Omit<Chang
         : `${failures.length} VMs have failed: ${nameList(failed)}. The first: ${first}`,
     );
   }
-}
-
-/** Whether a host has refused these fields, and done nothing, because its version does not have them. */
-export function lacksFields(error: unknown, ...fields: readonly string[]): boolean {
-  return error instanceof ApiError &&
-    fields.some((name) => error.issues.some(({ field }) => field === name) || isFieldTooNew(error, name));
 }
 
 /** "web1", or "3 VMs". */

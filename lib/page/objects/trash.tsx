@@ -26,7 +26,6 @@ import { Runstate } from "../../model/enums.ts";
 import { carryOut } from "../live/changes.ts";
 import type { VmRow } from "../live/messages.ts";
 import { recalled } from "../live/recalled.ts";
-import { olderDeniedNics } from "../../model/older_texts.ts";
 
 export function Trash(): JSX.Element {
   const { value, error } = useListed("GET /trash", {});
@@ -112,8 +111,8 @@ async function deniedNics({ id, definition }: TrashedVm, host: string): Promise<
   if (!definition || !cluster.link.user?.scope) return [];
   const { check } = call("POST /trash/{uuid}/restore", { uuid: id, body: { host } });
   const refusal = await check?.(new AbortController().signal).then(() => "", messageOf);
-  const { text, subjects, codes } = recalled(refusal ?? "");
-  if (!codes.includes("--remove-net")) return olderDeniedNics(text);
+  const { subjects, codes } = recalled(refusal ?? "");
+  if (!codes.includes("--remove-net")) return [];
   return [...new Set(subjects.map(({ name }) => name).filter((name) => MAC_ADDRESS.test(name)))];
 }
 

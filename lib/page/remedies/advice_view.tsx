@@ -8,9 +8,8 @@ import {
   type Suggestion,
   suggestionsIn,
 } from "../../model/remedies/suggestions.ts";
-import { withProseCommands } from "../../model/remedies/prose_commands.ts";
 import { isUuid } from "../../model/uuid.ts";
-import { FIELDS_CAPABILITY, Message, type MessageLike } from "../../model/message.ts";
+import { Message, type MessageLike } from "../../model/message.ts";
 import { recalled } from "../live/recalled.ts";
 import { place } from "../live/location.ts";
 import { cluster } from "../live/store.ts";
@@ -51,8 +50,7 @@ export function adviceView(siteMap: SiteMap): FunctionComponent<AdviceProps> {
   ): readonly Step[] => {
     const message = withItsFields(given);
     const subject = about ?? subjectOf(message, vm);
-    const names = (): readonly string[] => [...subject ? [subject.name] : [], ...namesLikeCommands()];
-    return suggestionsIn(hasOlderHost() ? withProseCommands(message, names()) : message, subject).flatMap(
+    return suggestionsIn(message, subject).flatMap(
       (suggestion) => {
         const control = controls[suggestion.action];
         return control ? { control, suggestion: identified({ control, suggestion }) } : [];
@@ -109,16 +107,6 @@ function withItsFields(given: MessageLike): Message {
 /** The page capitalises the first word of a message, which may be that of a command. */
 function spelled(message: MessageLike): string {
   return String(message).replace(/^Virtx /, "virtx ");
-}
-
-function hasOlderHost(): boolean {
-  return cluster.hostsByName.some(({ capabilities }) => capabilities?.includes(FIELDS_CAPABILITY) === false);
-}
-
-/** Many sentences of older hosts have a VM's name without quotes. */
-function namesLikeCommands(): readonly string[] {
-  return cluster.vmsByName.filter(({ name }) => /virtx /i.test(name))
-    .flatMap(({ name }) => [name, name.replace(/^Virtx /, "virtx ")]);
 }
 
 function subjectOf(text: Message, vm: string | undefined): RemedySubject | undefined {

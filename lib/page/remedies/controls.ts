@@ -38,7 +38,7 @@ export const CORE_CONTROLS: RemedyControls = {
     ...form(SHARE_CA),
     whyNot: () =>
       cluster.hostsByName.some(({ capabilities }) => capabilities?.includes("shared_ca") === false) &&
-      "a host is not upgraded",
+      "a host is not secured",
   },
   "ca status": { label: "CA status", open: showCa, whyNot: seesLess },
   "cluster cpu": { label: "Common CPU", open: showCpus, whyNot: seesLess },

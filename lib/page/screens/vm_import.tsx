@@ -22,12 +22,11 @@ import { fileName } from "../../model/definition/new_paths.ts";
 import { useAnswer } from "../live/answers.ts";
 import { Field } from "../parts/forms.tsx";
 import { type Message, messagesAt } from "../../model/message.ts";
-import { olderSizes } from "../../model/older_texts.ts";
 
 const DISK_FILE = /\.(qcow2?|raw|img|vmdk|vdi|vhdx?)(\.\w+)?$/i;
 /** The deployment sizes of an appliance, the default first, if this warning is the one about them. */
-function sizesIn({ text, subjects, codes }: Message): readonly string[] | undefined {
-  return codes.includes("deployment_sizes") ? subjects.map(({ name }) => name) : olderSizes(text);
+function sizesIn({ subjects, codes }: Message): readonly string[] | undefined {
+  return codes.includes("deployment_sizes") ? subjects.map(({ name }) => name) : undefined;
 }
 
 /** Its result opens the second step. */

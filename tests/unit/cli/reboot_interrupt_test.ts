@@ -60,11 +60,6 @@ Deno.test("no further host is rebooted once cluster reboot is interrupted", asyn
     }
   }
 
-  await t.step("under --compat 0.3 the client takes each step", async () => {
-    await interrupted("--yes --compat 0.3", "SIGTERM", "GET /hosts/HOST/drain");
-    assert.deepEqual(changes, ["POST /hosts/HOST/drain"]);
-  });
-
   await t.step("the last host is left to complete it", async () => {
     reboot.hosts.pop();
     await interrupted("--yes", "SIGTERM", "GET /hosts/HOST/drain");

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { beginDrain } from "../../../client/drains.ts";
 import { type HostItem, hostNames } from "../../../client/hosts.ts";
 import { hostSettingsIfKnown } from "../../../client/placement.ts";
 import { requestFor } from "../../../client/routes.ts";
@@ -8,7 +7,7 @@ import type { Drain, RollingReboot } from "../../../model/api.gen.ts";
 import { type DrainOptions, newDrain } from "../../../model/cluster/drain.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { ownAddresses } from "../../../posix/this_machine.ts";
-import { drainOptions, followDrain, printDrain, unlessTooOld } from "../../changes/drain.ts";
+import { drainOptions, followDrain, printDrain, unlessPrototype } from "../../changes/drain.ts";
 import { confirm } from "../../changes/prompt.ts";
 import {
   awaitReboot,
@@ -19,7 +18,6 @@ import {
   stopReboot,
 } from "../../changes/rolling_reboot.ts";
 import type { Context } from "../../core/command.ts";
-import { isCompat } from "../../core/compat.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { nameList } from "../../output/human.ts";
@@ -65,7 +63,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const { vms } = await cluster.call("POST /hosts/{uuid}/drain?dry_run=true", {
       uuid: host.uuid,
       body: options,
-    }).catch(unlessTooOld(host));
+    }).catch(unlessPrototype(host));
     const notable = vms.filter(({ state }) => state !== "moved" && state !== "off");
     if (notable.length > 0) {
       context.err.write(await context.printer.table(drainView(hostName, "WOULD BE"), notable));
@@ -84,20 +82,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
 
   const uuids = hosts.map(({ uuid }) => uuid);
-  // Up to 0.3 the client took each step.
-  const isByClient = isCompat(input, "0.2", "0.3") && !input.flag("no-wait");
-  // Then even SIGKILL ends the sequence. Any host may have to answer while another one reboots.
-  const attended = !input.flag("no-wait") &&
-    all.every(({ capabilities }) => capabilities?.includes("attended_reboot"));
-  const body = { ...settings, hosts: uuids, endmaintenance: named.length > 0, ...attended && { attended } };
-  const reboot = isByClient ? undefined : await beginReboot(context, cluster, body);
-  if (input.flag("no-wait") && !context.signal.aborted) {
-    if (reboot) return await printReboot(context, reboot);
-    throw new VirtxError(
-      "unimplemented",
-      "The queried host runs an earlier version, which needs this command to wait",
-    );
-  }
+  // Then even SIGKILL ends the sequence.
+  const attended = !input.flag("no-wait");
+  const body = { ...settings, hosts: uuids, endmaintenance: named.length > 0, attended };
+  const reboot = await beginReboot(context, cluster, body);
+  if (!attended && !context.signal.aborted) return await printReboot(context, reboot);
 
   const stopAt = (position: number, code: ExitCode): ExitCode => {
     const rest = hosts.slice(position);
@@ -111,23 +100,28 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   try {
     context.signal.throwIfAborted();
     for (const [position, host] of hosts.entries()) {
-      const now = reboot &&
-        await awaitReboot(context, cluster, reboot, (now) => hasBegun(now, host.uuid), position + 1);
-      if (now && !hasBegun(now, host.uuid)) return stopped(now, position);
+      const now = await awaitReboot(
+        context,
+        cluster,
+        reboot,
+        (now) => hasBegun(now, host.uuid),
+        position + 1,
+      );
+      if (!hasBegun(now, host.uuid)) return stopped(now, position);
       if (!context.options.quiet) {
         context.err.line(`${sanitize(host.name)} is draining (${position + 1} of ${hosts.length})`);
       }
       const followed = { context, cluster, host, hostName };
-      const begun = now ? justBegun(now, options) : await beginDrain(cluster, host.uuid, options);
+      const begun = justBegun(now, options);
       const status = await followDrain(followed, begun, ({ phase }) => phase === "rebooting" && isHere(host));
       const code = await printDrain(followed, status);
       if (code !== ExitCode.ok) return stopAt(position + 1, code);
       if (status.phase === "rebooting") return code;
     }
-    const ended = reboot && await awaitReboot(context, cluster, reboot);
-    return ended?.state === "failed" ? stopped(ended, hosts.length) : ExitCode.ok;
+    const ended = await awaitReboot(context, cluster, reboot);
+    return ended.state === "failed" ? stopped(ended, hosts.length) : ExitCode.ok;
   } catch (error) {
-    if (reboot) await stopReboot(context, cluster, reboot);
+    await stopReboot(context, cluster, reboot);
     throw error;
   }
 }

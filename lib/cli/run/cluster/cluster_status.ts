@@ -11,10 +11,8 @@ import { GONE_WORD, hostStateWord, hostVersionText, isInOrder, runstateWord } fr
 import { HostState, Runstate } from "../../../model/enums.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
 import type { Context } from "../../core/command.ts";
-import { isCompat } from "../../core/compat.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import { warningOfUnknown } from "../../core/unknown.ts";
-import type { Input } from "../../core/input.ts";
 import type { Style } from "../../output/colours.ts";
 import { type DetailLine, renderDetails } from "../../output/details.ts";
 import { amount, counted, nameList } from "../../output/human.ts";
@@ -38,7 +36,7 @@ const OPEN_TO_ALL =
   "anyone who can reach a host controls all VMs; run virtx cluster secure once no host runs openSUSE/virtx";
 
 /** `cluster status`. */
-export async function run(context: Context, input: Input): Promise<ExitCode> {
+export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
   const tell = warningOfUnknown(context);
   const [hosts, vms, operations, faults, pools, settings, statuses, plan, listed] = await Promise.all([
@@ -70,7 +68,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const open = active.filter(({ uuid }) => !closed.has(uuid));
   const problems = listed?.items ?? [];
   const hasProblems = problems.some(({ severity }) => severity !== "info");
-  // An earlier version has no list, and a host that is still catching up says so only at /readyz.
+  // A host that is still catching up says so only at /readyz.
   const amiss = hasProblems ? [] : faults.filter(({ elsewhere }) => !elsewhere);
   const hostCounts = counts(hosts, ({ cstate }) => cstate);
   const vmCounts = counts(vms, ({ runstate }) => runstate);
@@ -164,10 +162,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     status,
     () => renderDetails([{ lines }], context.out.colours),
   );
-  // Earlier versions only knew the faults of the host that answers.
-  const hasFaults = isCompat(input, "0.1", "0.2")
-    ? faults.some(({ elsewhere }) => !elsewhere)
-    : hasProblems || amiss.length > 0;
+  const hasFaults = hasProblems || amiss.length > 0;
   const isBad = disordered.length + differing.length + status.silent.length > 0;
   return isBad || hasFaults || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
 }
@@ -181,14 +176,14 @@ function isAmiss(pool: PoolItem): boolean {
   return isAlarming(pool) || (isBroken && pool.name !== SHARED_ROOT);
 }
 
-/** Why a host is not in order. Earlier versions only report its state. */
+/** Why a host is not in order. openSUSE/virtx only reports its state. */
 function reasonOf({ cstate, conditions, gone }: HostItem): string {
   if (gone) return GONE_WORD;
   return conditions.length > 0 ? conditionsText(conditions) : hostStateWord(cstate);
 }
 
 /**
- * "0.1.0", or "0.2.0 on virt1 and virt2; 0.1.0 on virt3" during an upgrade. The most frequent one comes
+ * "0.7.0", or "0.8.0 on virt1 and virt2; 0.7.0 on virt3" during an upgrade. The most frequent one comes
  * first.
  */
 function versionLine(versions: ReadonlyMap<string, readonly HostItem[]>): DetailLine {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { beginDrain } from "../../../client/drains.ts";
 import { hostNames } from "../../../client/hosts.ts";
-import { drainOptions, followDrain, printDrain, unlessTooOld } from "../../changes/drain.ts";
+import { drainOptions, followDrain, printDrain, unlessPrototype } from "../../changes/drain.ts";
 import { canAsk, confirm } from "../../changes/prompt.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -23,7 +23,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     const { vms } = await cluster.call("POST /hosts/{uuid}/drain?dry_run=true", {
       uuid: host.uuid,
       body: options,
-    }).catch(unlessTooOld(host));
+    }).catch(unlessPrototype(host));
     const view = drainView(followed.hostName, "WOULD BE");
     if (vms.length === 0 && isForPeople(context.options.format)) {
       context.err.line(`${sanitize(host.name)} has no VMs.`);
@@ -39,6 +39,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const status = input.flag("status")
     ? await cluster.call("GET /hosts/{uuid}/drain", { uuid: host.uuid })
-    : await beginDrain(cluster, host.uuid, options).catch(unlessTooOld(host));
+    : await beginDrain(cluster, host.uuid, options).catch(unlessPrototype(host));
   return await printDrain(followed, input.flag("no-wait") ? status : await followDrain(followed, status));
 }

@@ -5,11 +5,10 @@ import { OFF } from "../../../model/cluster/desired_state.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { didYouMean } from "../../../model/suggest.ts";
 import { doEach, previewEach } from "../../changes/bulk.ts";
-import { carryOut, type Change, type ChangeOptions } from "../../changes/change.ts";
+import { carryOut, type ChangeOptions } from "../../changes/change.ts";
 import { type Outcome, OUTCOME_VIEW } from "../../changes/outcome.ts";
-import { starting, stopFirst } from "../../changes/power.ts";
 import { confirm } from "../../changes/prompt.ts";
-import { lacksWorkflow, showPlan, tryWorkflow } from "../../changes/workflow.ts";
+import { showPlan } from "../../changes/workflow.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -87,10 +86,9 @@ async function planRevert(cluster: Cluster, vm: Named, input: Input): Promise<Re
   }
   const definition = input.flag("definition");
   if (definition && !snapshot.definition) {
-    const why = "an earlier version took it, or runs on the VM's host";
     throw new VirtxError(
       "conflict",
-      `Snapshot "${name}" has no definition: ${why}; revert without --definition`,
+      `Snapshot "${name}" has no definition: an earlier version took it; revert without --definition`,
     );
   }
   const hasGuest = !OFF.includes((await cluster.vm(vm.uuid)).runstate);
@@ -109,33 +107,25 @@ async function planRevert(cluster: Cluster, vm: Named, input: Input): Promise<Re
 }
 
 async function revert({ vm, body, resumes }: Revert, options: ChangeOptions): Promise<Outcome> {
-  const { name, start, stop: hasGuest } = body;
+  const { name, start } = body;
   const then = (warning: MessageLike) =>
     !start
       ? ""
       : resumes && !hasCode(warning, "memory_not_resumed")
       ? ", and resumed from its memory"
       : ", and started";
-  const reverting = (body: Body, then: (warning: MessageLike) => string): Change => ({
+  const outcome = await carryOut({
     vm,
     title: `Reverting ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/snapshots/revert", { uuid: vm.uuid, body }),
+    hasSteps: true,
     done: (_result, warning, declared) =>
       `reverted to ${name}${then(declared ?? warning)}${warning && `; ${warning}`}`,
     details: () => ({ snapshot: name }),
     begun: "reverting",
-  });
-  const leftOff = (error: unknown) =>
-    error instanceof VirtxError ? VirtxError.wrap(error, `VM "${vm.name}" is reverted, and off`) : error;
-  const outcome = await tryWorkflow(reverting(body, then), options);
-  if (outcome?.undone) throw leftOff(outcome.undone);
-  if (outcome) return outcome;
-  if (hasGuest) await stopFirst(vm, { force: 1 }, options);
-  const reverted = await carryOut(reverting({ name }, then), options);
-  if (!start) return reverted;
-  await carryOut({ ...starting(vm), ...resumes && { body: { snapshot: name } } }, options)
-    .catch((error) => Promise.reject(leftOff(error)));
-  return reverted;
+  }, options);
+  if (outcome.undone) throw VirtxError.wrap(outcome.undone, `VM "${vm.name}" is reverted, and off`);
+  return outcome;
 }
 
 async function tryOutAll(
@@ -150,14 +140,7 @@ async function tryOutAll(
 
 async function tryOut(context: Context, vm: Named, body: Body): Promise<ExitCode> {
   const cluster = await context.cluster();
-  const plan = await cluster.call("POST /vms/{uuid}/snapshots/revert?dry_run=true", { uuid: vm.uuid, body })
-    .catch((error) => {
-      if (!lacksWorkflow(error)) throw error;
-      throw new VirtxError(
-        "unimplemented",
-        `The host of VM "${vm.name}" is too old for --dry-run; upgrade it`,
-      );
-    });
+  const plan = await cluster.call("POST /vms/{uuid}/snapshots/revert?dry_run=true", { uuid: vm.uuid, body });
   showPlan(context, vm.name, plan);
   const details = { snapshot: body.name, dryrun: true, ...plan };
   const outcome = { vm, said: "would be reverted", operation: undefined, state: "unbegun", details } as const;

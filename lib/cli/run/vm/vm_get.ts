@@ -7,7 +7,6 @@ import { Runstate } from "../../../model/enums.ts";
 import { reachableAddresses } from "../../../model/guest.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
-import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { instantOrNull } from "../../output/human.ts";
 import { printMigration } from "../../views/migration.ts";
@@ -43,7 +42,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         name: ({ def }) => def.name,
         record: (vm) => ({
           ...vmRecord(vm, hostName),
-          ...(isCompat(input, "0.1") && { def: vm.def }),
           addresses: addresses ?? null,
           metrics: metrics ? { ...metrics, upsince: instantOrNull(metrics.upsince ?? 0) } : null,
           ...Object.fromEntries(extras.flatMap(({ record }) => Object.entries(record))),

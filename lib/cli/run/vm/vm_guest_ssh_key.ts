@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { findVm } from "../../../client/directory.ts";
-import { guestUser } from "../../changes/guest_user.ts";
 import { readPublicKeys } from "../../changes/text_input.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -11,7 +10,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const vm = await findVm(cluster, input.required("vm"));
   const [user, remove] = [
-    input.string("user") ?? guestUser(input, (await cluster.vm(vm.uuid)).def) ?? "root",
+    input.string("user") ?? (await cluster.vm(vm.uuid)).def.cloud_init?.user ?? "root",
     input.flag("remove"),
   ];
   const keys = await readPublicKeys(input.required("file"));

@@ -2,13 +2,11 @@
 import { VirtxError } from "../../../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../../../model/paths.ts";
 import { IMPORT_ALLOWANCES } from "../../../model/import_allowances.ts";
-import { type OvaProposal, UPLOADS_ROOT } from "../../../model/storage/ova.ts";
 import { showBackgroundCopy } from "../../changes/background_copy.ts";
 import { createVm, placed } from "../../changes/creation.ts";
 import { definitionFlags } from "../../changes/definition_input.ts";
 import { withUpload } from "../../changes/upload.ts";
 import type { Context } from "../../core/command.ts";
-import { isCompat } from "../../core/compat.ts";
 import type { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sourcePath } from "../../core/source_path.ts";
@@ -48,12 +46,9 @@ async function create(
     datastores: datastoresParameter(input.strings("datastore")),
     trust: input.flag("trust") || undefined,
   };
-  const proposed = await cluster.call("GET /ova", { query });
-  const isOld = isCompat(input, "0.2");
-  const proposal = isOld ? withoutDevices(proposed) : proposed;
-  if (isOld) flags = { ...flags, name: flags.name ?? asciiName(proposal.vmdef.name) };
+  const proposal = await cluster.call("GET /ova", { query });
   const { path: ova = path, uuid, vmdef: { name } } = proposal;
-  const isCopy = (flags.name ?? name) !== name || input.flag("new-ids") || isOld;
+  const isCopy = (flags.name ?? name) !== name || input.flag("new-ids");
   const keepsIds = input.flag("keep-ids") || !isCopy;
   const imported = importedDefinition(proposal, flags, keepsIds);
   const { vmdef, environment, warnings, listing } = withProperties(
@@ -65,8 +60,6 @@ async function create(
     context.err.line(sanitize(`${name}: ${warning}`));
   }
   const allow = IMPORT_ALLOWANCES.filter((kind) => input.strings("allow").includes(kind));
-  // An upload has no lock files, and a host that reports no obstacles may not know the field yet.
-  const mayBeLocked = !isBelow(ova, UPLOADS_ROOT) || proposal.obstacles !== undefined;
   const { host, chosen } = await placed(vmdef, cluster, input);
   const code = await createVm({
     vmdef,
@@ -79,20 +72,10 @@ async function create(
     live: input.flag("live") || undefined,
     bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
     keep_nic_names: input.flag("keep-nic-names") || undefined,
-    ignore_locks: input.flag("ignore-locks") && mayBeLocked || undefined,
+    ignore_locks: input.flag("ignore-locks") || undefined,
     ...allow.length > 0 && { allow },
     ...keepsIds && { uuid },
   }, { context, cluster, input, chosen });
   if (input.flag("live") && !input.flag("dry-run")) await showBackgroundCopy(context, cluster, vmdef.name);
   return code;
-}
-
-/** 0.2 imported no CDs, and made each --net a new NIC. */
-function withoutDevices(proposal: OvaProposal): OvaProposal {
-  return { ...proposal, nics: [], cds: [] };
-}
-
-/** The name that 0.2 gave an import. */
-function asciiName(name: string): string {
-  return name.replace(/[^\w.]+/g, "-").replace(/^[-.]+/, "") || "appliance";
 }

@@ -9,7 +9,6 @@ import { given } from "../../../std/given.ts";
 import { selectorQuery } from "../../changes/select.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
-import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { runstateQuery } from "../../core/runstates.ts";
 import { isForPeople } from "../../output/format.ts";
@@ -40,8 +39,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     throw new VirtxError("invalid", `Filter by ${twice} in --selector or by its flag, not both`);
   }
   const query = given({ ...filters, ...refinement.query, ...selected });
-  // Only the full list has all custom fields. Older hosts refuse it.
-  const vms = ["wide", "csv"].includes(context.options.format.kind) && !isCompat(input, "0.1")
+  // Only the full list has all custom fields. openSUSE/virtx does not have it.
+  const vms = ["wide", "csv"].includes(context.options.format.kind)
     ? ifAnswered(cluster.vms({ ...query, fields: "full" })).then((full) => full ?? cluster.vms(query))
     : cluster.vms(query);
   const [names, found] = await Promise.all([hosts.then(hostNames), vms.then(refinement.apply)]);
@@ -60,7 +59,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   } else {
     const why = await pauseReasons(cluster, items);
     const leases = format.kind === "wide" ? await leaseKeys(cluster) : undefined;
-    const isAtTerminal = isForPeople(format) && context.printer.terminal.isTerminal && !input.flag("compat");
+    const isAtTerminal = isForPeople(format) && context.printer.terminal.isTerminal;
     const knownAddresses = isAtTerminal && !addresses ? await addressesIfKnown(cluster, items) : undefined;
     await context.printer.list(
       vmListView({

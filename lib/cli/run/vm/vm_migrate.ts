@@ -3,7 +3,6 @@ import { requestFor } from "../../../client/routes.ts";
 import type { VmItem } from "../../../client/vms.ts";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { MigrationType } from "../../../model/enums.ts";
-import { COLD_COPIES_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { CONVERGENCE_MEASURES, type ConvergenceMeasure, type VmMigrateOptions } from "../../../model/vm.ts";
 import { changeEach } from "../../changes/bulk.ts";
@@ -28,11 +27,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("abort")) return await changeEach(bulk, aborting);
   const target = input.string("host");
   const host = target === undefined ? "" : (await directory.host(target)).uuid;
-  // Older hosts refuse the field for a VM that is off, even if it has no local disk.
-  const copiesCold = input.flag("copy-disks") && vms.some((vm) => typeOf(vm, input) === MigrationType.cold) &&
-    (await cluster.hosts()).every(({ capabilities }) =>
-      capabilities?.includes(COLD_COPIES_CAPABILITY) ?? true
-    );
+  // openSUSE/virtx refuses the field for a VM that is off, even if it has no local disk.
+  const copiesCold = input.flag("copy-disks") && directory.hosts.every(({ runs }) => runs !== "prototype");
   if (input.flag("dry-run")) {
     let fits = true;
     for (const vm of vms) {
@@ -46,7 +42,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         record: (verdict) => ({ ...VERDICT_VIEW.record(verdict), vmname: vm.name, vmuuid: vm.uuid }),
       }, verdicts);
       if (verdicts.length === 0) {
-        // Older hosts leave out those that they do not ask.
         const isAlone = directory.hosts.length < 2;
         context.err.line(isAlone ? "There is no other host." : "No other host fits; --host NAME shows why.");
       }

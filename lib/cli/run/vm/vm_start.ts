@@ -6,7 +6,6 @@ import { starting } from "../../changes/power.ts";
 import { selectVms } from "../../changes/select.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
-import { isCompat } from "../../core/compat.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
 import { StartQueue } from "../../../placement/start_queue.ts";
@@ -32,11 +31,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       input,
       cluster,
       vms,
-      changeOf: (vm) => placed(startOf(vm), directory.hostName, where(vm.host).pinned),
+      changeOf: (vm) => placed(startOf(vm), directory.hostName, where.pinned),
     },
     "start",
     (vm, options) =>
-      queue.run(vm, (isTight) => startSomewhere(vm, startOf(vm), { ...where(vm.host), isTight }, options)),
+      queue.run(vm, (isTight) => startSomewhere(vm, startOf(vm), { ...where, isTight }, options)),
   );
 }
 
@@ -48,7 +47,7 @@ async function preview(context: Context, input: Input): Promise<ExitCode> {
   const starts = once(async () => await startsOf(input, directory, await documentsOf(context, input)));
   const refusals = await showRefusals(context, vms, async (vm, say) => {
     const { startOf, where } = await starts();
-    await previewStart(cluster, vm, startOf(vm), where(vm.host), say);
+    await previewStart(cluster, vm, startOf(vm), where, say);
   });
   return input.flag("check") ? checkCode(vms, refusals) : ExitCode.ok;
 }
@@ -60,12 +59,12 @@ function documentsOf({ err }: Context, input: Input): Promise<VmBootOptions["clo
 /** The request for each VM, and the hosts on which it may start. */
 async function startsOf(input: Input, directory: Finder, documents: VmBootOptions["cloud_init"]): Promise<{
   readonly startOf: (vm: VmItem) => Change;
-  readonly where: (ownHost: string) => StartTarget;
+  readonly where: StartTarget;
 }> {
   const wanted = input.string("host");
   const pinned = wanted === undefined ? undefined : (await directory.host(wanted)).uuid;
   return {
     startOf: (vm) => starting(vm, documents, input.string("boot"), input.flag("ignore-memory")),
-    where: (own) => ({ directory, pinned: pinned ?? (isCompat(input, "0.1") ? own : undefined) }),
+    where: { directory, pinned },
   };
 }

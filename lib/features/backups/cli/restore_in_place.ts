@@ -4,12 +4,11 @@ import type { Named } from "../../../client/resolve.ts";
 import { requestFor } from "../../../client/routes.ts";
 import type { DefinitionVerdict } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { NO_DISK, planInPlace, type StatedPair } from "../model/restore/in_place.ts";
-import { diskSteps, NOTE_FIELD } from "../model/restore/plan.ts";
+import { NO_DISK, type StatedPair } from "../model/restore/in_place.ts";
 import { changeEach, doEach } from "../../../cli/changes/bulk.ts";
 import { carryOut, type Change, type ChangeOptions, warningOf } from "../../../cli/changes/change.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
-import { showVerdict, undoOf, updating } from "../../../cli/changes/update.ts";
+import { showVerdict, undoOf } from "../../../cli/changes/update.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import {
@@ -25,8 +24,7 @@ import type { Outcome } from "../../../cli/changes/outcome.ts";
 
 interface Planned extends Shown {
   readonly request: Pick<Change, "method" | "path" | "body" | "ifMatch">;
-  /** Undefined if an older host has not been asked. */
-  readonly verdict?: DefinitionVerdict;
+  readonly verdict: DefinitionVerdict;
 }
 
 /** Shows which disk replaces which, asks, and has the host do exactly that. */
@@ -42,7 +40,7 @@ export async function restoreInPlace(restore: Restore, vm: Named): Promise<ExitC
     // Programs get the same document as for a refusal of the restore itself.
     return await doEach(bulk, () => Promise.reject(error));
   }
-  const { request, disks, notes } = planned;
+  const { request, disks, notes, verdict } = planned;
   const change: Change = {
     ...request,
     vm,
@@ -59,11 +57,7 @@ export async function restoreInPlace(restore: Restore, vm: Named): Promise<ExitC
   };
   const isAsked = !input.flag("yes") && !input.flag("dry-run");
   if (isAsked || !context.options.quiet) showSteps(context, planned);
-  if (input.flag("dry-run") || isAsked && planned.verdict?.fits === false) {
-    const verdict = planned.verdict ?? await cluster.verdictOn(change);
-    const own = planned.verdict ? [] : notes.map((message) => ({ field: NOTE_FIELD, message }));
-    return showVerdict(context, { ...verdict, warnings: [...own, ...verdict.warnings] }, change);
-  }
+  if (input.flag("dry-run") || isAsked && !verdict.fits) return showVerdict(context, verdict, change);
   showNotes(context, planned);
   const verb = input.flag("restart") ? "Power off and restore" : "Restore";
   const question = sanitize(`${verb} ${vm.name} from backup ${backup.name} as listed above?`);
@@ -99,11 +93,8 @@ async function plan(
         restart: input.flag("restart") || undefined,
       },
     });
-  const verdict = await planOnHost({ cluster, input }, restoring());
-  if (verdict) return { ...shownIn(verdict), verdict, request: restoring(verdict.plan) };
-  const read = await cluster.vm(vm.uuid);
-  const { vmdef, notes } = planInPlace(read.def, source, { ...choice, pairs });
-  return { disks: diskSteps(vmdef, source.backup), notes, request: updating(vm, read, vmdef, input, true) };
+  const verdict = await planOnHost(cluster, restoring());
+  return { ...shownIn(verdict), verdict, request: restoring(verdict.plan) };
 }
 
 /** @throws VirtxError invalid */

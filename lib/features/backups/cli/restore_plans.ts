@@ -5,7 +5,6 @@ import { readAs } from "../../../client/read.ts";
 import type { ApiRequest } from "../../../client/routes.ts";
 import { CHANGE_MS } from "../../../client/timeouts.ts";
 import type { RestoreVerdict } from "../../../model/api.gen.ts";
-import { VirtxError } from "../../../model/error.ts";
 import {
   type DiskChoice,
   type DiskStep,
@@ -33,21 +32,9 @@ export interface Shown {
   readonly notes: readonly string[];
 }
 
-/** The errors of hosts without the route. The route's own have more exact codes. */
-const NO_ROUTE: readonly string[] = ["not_found", "unimplemented", "prototype_host"];
-
-/** The dry run, which waits for the VM's lock. Undefined if the host is too old to plan a restore. */
-export async function planOnHost(
-  { cluster, input }: Pick<Restore, "cluster" | "input">,
-  request: ApiRequest,
-): Promise<RestoreVerdict | undefined> {
-  try {
-    return readAs("RestoreVerdict", (await cluster.dryRun(request, { timeoutMs: CHANGE_MS })).body);
-  } catch (error) {
-    if (!(error instanceof VirtxError) || !NO_ROUTE.includes(error.code)) throw error;
-    const flag = ["live", "restart", "isolated"].find((name) => input.flag(name));
-    if (flag) throw new VirtxError("unimplemented", `The host is too old for --${flag}`);
-  }
+/** The dry run, which waits for the VM's lock. */
+export async function planOnHost(cluster: Cluster, request: ApiRequest): Promise<RestoreVerdict> {
+  return readAs("RestoreVerdict", (await cluster.dryRun(request, { timeoutMs: CHANGE_MS })).body);
 }
 
 export function shownIn({ disks, warnings }: RestoreVerdict): Shown {

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Chooses how OpenSSH reaches a guest: directly, by a tunnel, or by a jump host. */
-import { guestUser } from "../../../cli/changes/guest_user.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
@@ -72,7 +71,7 @@ export async function loginTo(
   return {
     address,
     isConfirmed,
-    user: guestUser(input, def),
+    user: input.string("user") ?? def.cloud_init?.user,
     options: [
       // ssh picks a shared connection by the address alone, and VMs of other networks or clusters may have
       // the same one. Not even the UUID would do: a VM keeps it at another site.

@@ -272,9 +272,9 @@ Deno.test("apply, unattended", async (t) => {
       await converge([vm("db", "cpus: 2"), vm("part")], "--stack q"),
       "update vm/db, create vm/part",
     );
-    assert.equal(await converge([vm("db", "cpus: 3")], "--compat 0.3"), "update vm/db");
+    assert.equal(await converge([vm("db", "cpus: 3")], "--no-restore"), "update vm/db");
     await virtx("vm delete db --storage --yes");
-    assert.equal((await apply([stack("q"), vm("db")], "--compat 0.3")).done, "create vm/db");
+    assert.equal((await apply([stack("q"), vm("db")], "--no-restore")).done, "create vm/db");
     await refused([vm("part")], [/--prune needs all files of a stack/], "--stack q --prune --yes");
 
     await Deno.mkdir(root.at("site"));

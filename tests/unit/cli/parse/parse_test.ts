@@ -190,10 +190,9 @@ Deno.test("a state has one word everywhere, and those that it had or has elsewhe
     assert.deepEqual(meaning(`vm wait web1 --for ${said}`), meaning(`vm wait web1 --for ${meant}`));
   }
   assert.deepEqual(
-    meaning("vm list --runstate running --sort -runstate"),
+    meaning("vm list --state running --sort -runstate"),
     meaning("vm list --state running --sort=-state"),
   );
-  assert.deepEqual(meaning("vm get web1 --runstate"), meaning("vm get web1 --state"));
 });
 
 Deno.test("behind -- words are names, whatever they begin with", () => {

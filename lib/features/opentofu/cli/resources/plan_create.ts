@@ -15,7 +15,6 @@ import { keyOf } from "./run.ts";
 import type { Session } from "./session.ts";
 import { checkHandover } from "./vm_successor.ts";
 import { hasCode } from "../../../../model/message_codes.ts";
-import { isFieldTooNew } from "../../../../model/older_texts.ts";
 
 /** The object that a new one replaces. */
 type Predecessor = Target & Instance;
@@ -129,15 +128,10 @@ async function checkSuccessor(
   await check({ ...plan, step }, session, type.titleOf(config), report, deletion?.vm && deletion);
 }
 
-/** Throws a refusal, unless it is about the predecessor or assumed values, or its host lacks the check. */
+/** Throws a refusal, unless it is about the predecessor or assumed values. */
 function requireExcused(type: ResourceType, config: Values, predecessor: string, refusal: VirtxError): void {
   const { detail } = refusal;
   if (hasCode(detail, "place_taken") && type.driver.isInTheWay?.(predecessor, detail)) return;
-  if (isFieldTooNew(refusal, "replaces")) {
-    // -replace and taint have always worked with such hosts.
-    if (config.allow_replacement !== true) return;
-    throw new VirtxError("unimplemented", "A host is too old to check a replacement; upgrade it first");
-  }
   const isCertain = ({ field }: FieldIssue): boolean => {
     const path = pathOfField(type.block, field);
     // A host blames a disk's path for its image and its pool too.
