@@ -194,7 +194,7 @@ Deno.test("the command line shows a cluster to a person", async (t) => {
       "set -o pipefail\nvirtx vm list | cat; virtx vm list | head -n 1 > /dev/null",
     );
     assert.deepEqual([code, stderr], [0, ""]);
-    assert.match(stdout, /^NAME +STATE +HOST +VLAN +UPDATED\nweb1 +running +virt1/);
+    assert.match(stdout, /^NAME +STATE +HOST +VLAN +UPDATED +VCPUS +MEMORY +ADDRESS\nweb1 +running +virt1/);
     const quiet = await desk.sh("virtx vm pause web1 -q; virtx vm resume web1 -o json");
     assert.deepEqual(
       JSON.parse(quiet.stdout).map(({ name, state }: { name: string; state: string }) => [name, state]),

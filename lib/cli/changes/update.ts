@@ -125,7 +125,7 @@ export async function showOtherChanges(
 
 /** Prints the differences between two definitions. Returns whether there are any. */
 export function showDifferences({ out, options }: Context, before: Vmdef, after: Vmdef): boolean {
-  const differences = diffDefinitions(before, after, out.isTerminal ? "people" : "programs");
+  const differences = diffDefinitions(before, after, "people");
   if (options.quiet) return differences.length > 0;
   printDifferences(out, differences);
   return differences.length > 0;

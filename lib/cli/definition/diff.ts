@@ -26,7 +26,7 @@ export interface Difference {
   readonly action?: string;
 }
 
-/** Programs read the texts of pipes and JSON, so only people get better ones. */
+/** The texts in JSON and YAML are stable between versions, so only people get better ones. */
 export type Audience = "programs" | "people";
 
 /** All differences between two definitions. There are none if and only if the definitions are equal. */

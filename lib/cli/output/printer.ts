@@ -121,10 +121,7 @@ export class Printer {
     return this.#render(shown, items, measure, 1).split("\n").slice(0, -1);
   }
 
-  #render<T>(shown: readonly Column<T>[], items: readonly T[], measure: Measure, indent: number): string {
-    const columns = this.terminal.isTerminal
-      ? shown.map((column) => ({ ...column, text: column.terminalText ?? column.text }))
-      : shown.filter(({ terminalOnly }) => !terminalOnly);
+  #render<T>(columns: readonly Column<T>[], items: readonly T[], measure: Measure, indent: number): string {
     return renderTable(columns, items, {
       headers: this.headers,
       width: this.format.kind === "wide" ? undefined : this.#width(indent),

@@ -21,7 +21,6 @@ export class ProfileList extends Printer {
       columns: columns.map((column) => ({
         ...column,
         text: (index) => column.text(item(index)),
-        terminalText: (index) => (column.terminalText ?? column.text)(item(index)),
         style: (index) => column.style?.(item(index)),
       })),
     };
@@ -58,7 +57,6 @@ function joinedColumns(lists: readonly ProfileList[]): readonly Column<Row>[] {
         joined.splice(position + 1, 0, {
           ...column,
           text: ({ list, index }) => list.view.columns.find(isSame)?.text(index) ?? "",
-          terminalText: ({ list, index }) => list.view.columns.find(isSame)?.terminalText?.(index) ?? "",
           style: ({ list, index }) => list.view.columns.find(isSame)?.style?.(index),
         });
       }

@@ -9,10 +9,6 @@ export interface Column<T> {
   readonly heading: string;
   /** The text of a cell. The table sanitizes it. */
   readonly text: (row: T) => string;
-  /** Replaces it at a terminal, where no program depends on the wording. */
-  readonly terminalText?: (row: T) => string;
-  /** For a column that is new in a released table: in a pipe, it would break `read a b c` and awk's $NF. */
-  readonly terminalOnly?: boolean;
   readonly style?: (row: T) => Style | undefined;
   /** Whether to align it right, for numbers. */
   readonly right?: boolean;
@@ -22,7 +18,7 @@ export interface Column<T> {
   readonly spare?: number;
   /** If that is not enough, cells are cut down to this width. Without it they are not cut. */
   readonly minWidth?: number;
-  /** Whether long texts continue in the next lines instead of being cut. Only the last column can do that. */
+  /** Whether long texts continue in the next lines instead of being cut. */
   readonly wraps?: boolean;
 }
 

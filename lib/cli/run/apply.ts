@@ -47,7 +47,7 @@ export async function run(
   const site: Site = {
     ...await openSite(context, input, (text) => warnings.add(text)),
     stack: declaration.stack,
-    audience: context.out.isTerminal && isForPeople(context.options.format) ? "people" : "programs",
+    audience: isForPeople(context.options.format) ? "people" : "programs",
   };
   let groups: Planned[][];
   try {

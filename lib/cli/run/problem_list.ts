@@ -12,7 +12,7 @@ export async function run({ cluster, printer, err, options, now }: Context, inpu
   const { items } = await (await cluster()).call("GET /problems");
   const shown = items.filter((problem) => bySeverity(problem, { severity }) <= 0);
   if (shown.length === 0 && options.format.kind === "table" && !options.quiet) err.line("No problems.");
-  else if (options.format.kind === "table" && printer.terminal.isTerminal) {
+  else if (options.format.kind === "table") {
     await printer.list(groupView(now()), groupProblems(shown));
   } else await printer.list(problemView(now()), shown);
   return ExitCode.ok;

@@ -37,12 +37,10 @@ const FILE_SYSTEM_COLUMNS = [
     heading: "FULL",
     text: (one: GuestFileSystem) => one.total === 0 ? "-" : `${percentUsed(one)} %`,
     right: true,
-    terminalOnly: true,
   },
   {
     heading: "DISK",
     text: ({ disks = [] }: GuestFileSystem) => disks.map(fileName).join(", ") || "-",
-    terminalOnly: true,
   },
 ];
 

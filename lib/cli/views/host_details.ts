@@ -152,8 +152,7 @@ const USE_COLUMNS = [
   },
   {
     heading: "LEFT",
-    text: ({ resource, text }: Use) => text(resource.availablevms),
-    terminalText: ({ resource, text }: Use) => remainder(resource.availablevms, text),
+    text: ({ resource, text }: Use) => remainder(resource.availablevms, text),
     right: true,
   },
 ];

@@ -4,7 +4,7 @@ import { hostStateText, hostStateWord, hostVersionText } from "../../client/word
 import type { HostStatus } from "../../model/api.gen.ts";
 import type { HostSettings } from "../../model/cluster/host_settings.ts";
 import { vcpus } from "../../model/vm.ts";
-import { age, amount, instantOrNull, remainder } from "../output/human.ts";
+import { age, instantOrNull, remainder } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { settingsRecord } from "./capacity.ts";
 import { statusRecord } from "./host_status.ts";
@@ -33,22 +33,18 @@ export function hostListView(
       { heading: "NAME", text: ({ name }) => name, minWidth: 8 },
       {
         heading: "STATE",
-        text: stateText,
-        terminalText: (host) => stateText(host) + outcomeText(host),
+        text: (host) => stateText(host) + outcomeText(host),
         style: hostStateStyle,
       },
       { heading: "CPUS", text: ({ cpudef }) => String(vcpus(cpudef) || "-"), right: true, spare: 2 },
       {
         heading: "MEMORY LEFT",
-        text: (host) => host.gone ? "-" : amount(listedMemory(host).headroom),
-        terminalText: (host) => host.gone ? "-" : remainder(listedMemory(host).headroom),
+        text: (host) => host.gone ? "-" : remainder(listedMemory(host).headroom),
         right: true,
       },
       {
         heading: "HUGEPAGES LEFT",
-        text: ({ hpavailable, hptotal }) => hpavailable === 0 && !hptotal ? "-" : amount(hpavailable),
-        terminalText: ({ hpavailable, hptotal }) =>
-          hpavailable === 0 && !hptotal ? "-" : remainder(hpavailable),
+        text: ({ hpavailable, hptotal }) => hpavailable === 0 && !hptotal ? "-" : remainder(hpavailable),
         right: true,
         spare: 3,
       },
@@ -66,7 +62,6 @@ export function hostListView(
         heading: "STATUS",
         text: ({ uuid }) => statuses.get(uuid)?.summary ?? "",
         wide: true,
-        terminalOnly: true,
       },
     ],
     record: (host) => ({

@@ -9,7 +9,7 @@ export async function problemsIfKnown(cluster: Cluster): Promise<KnownProblems> 
 }
 
 /**
- * Adds the problems of each object to a list: as a column at a terminal, and as their codes for programs.
+ * Adds the problems of each object to a list: as a column, and as their codes for programs.
  * @param objectOf see problemsOfObject
  */
 export function withProblems<T>(view: View<T>, all: KnownProblems, objectOf: (item: T) => string): View<T> {
@@ -20,7 +20,6 @@ export function withProblems<T>(view: View<T>, all: KnownProblems, objectOf: (it
       heading: "PROBLEMS",
       text: (item) => problemsText(problemsOf(item)),
       style: (item) => problemsOf(item)?.some(({ severity }) => severity !== "info") ? "red" : undefined,
-      terminalOnly: true,
       minWidth: 8,
     }],
     record: (item) => ({ ...view.record(item), problems: problemsOf(item)?.map(({ code }) => code) ?? null }),

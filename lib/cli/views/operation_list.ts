@@ -49,8 +49,7 @@ function operationListView(directory: Directory, context: Context): View<Operati
       },
       {
         heading: "VM",
-        text: vmName,
-        terminalText: (operation) =>
+        text: (operation) =>
           isAboutVm(operation) ? vmName(operation) : objectsText(operation, NAMED_MAX) || "-",
         minWidth: 8,
         spare: 2,

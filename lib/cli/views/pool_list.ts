@@ -6,7 +6,7 @@ import type { DetailLine } from "../output/details.ts";
 import { age, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import { sanitize } from "../output/sanitize.ts";
-import { healthText, isAlarming, sizeText, statusText } from "./pool_words.ts";
+import { isAlarming, sizeText, statusText } from "./pool_words.ts";
 
 /** Names the hosts of which it is not known what they see, on standard error. */
 export function printMissing({ err }: Context, missing: PoolList["missing"]): void {
@@ -27,8 +27,7 @@ export function poolListView(
       { heading: "PATH", text: ({ name }) => name, minWidth: 8 },
       {
         heading: "HEALTH",
-        text: (pool) => healthText(pool, hostName),
-        terminalText: (pool) => statusText(pool, hostName),
+        text: (pool) => statusText(pool, hostName),
         style: poolStyle,
         minWidth: 12,
       },

@@ -30,7 +30,7 @@ export function healthText({ health, hosts, wipe }: PoolItem, hostName: (uuid: s
   return hosts.some(({ flaws }) => flaws.length > 0) ? "ok, but badly mounted" : "ok";
 }
 
-/** The health for people, in which a failed check replaces "ok". Programs read {@link healthText}. */
+/** The health in lists, where a failed check replaces "ok". */
 export function statusText(pool: PoolItem, hostName: (uuid: string) => string): string {
   const health = healthText(pool, hostName);
   if (pool.failed_check === undefined) return health;

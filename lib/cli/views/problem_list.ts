@@ -43,7 +43,7 @@ export function problemView(now: number): View<ClusterProblem> {
   };
 }
 
-/** The same for a terminal, with one row for the problems that have one cause. */
+/** The same with one row for the problems that have one cause. */
 export function groupView(now: number): View<Group<ClusterProblem>> {
   return {
     name: ([{ id }]) => id,
@@ -89,9 +89,9 @@ export function reasonsText(group: Group<Groupable>): string {
   return [...all.slice(0, REASONS_MAX), ...more].join(". ");
 }
 
-/** Problems as `cluster status` prints them. @param isTerminal whether one cause is one line */
-export function problemLines(problems: readonly ClusterProblem[], isTerminal: boolean = false): DetailLine[] {
-  const groups = isTerminal ? groupProblems(problems) : problems.map((problem) => [problem] as const);
+/** Problems as `cluster status` prints them. One cause is one line. */
+export function problemLines(problems: readonly ClusterProblem[]): DetailLine[] {
+  const groups = groupProblems(problems);
   const lines = groups.slice(0, LINES_MAX).map((group): DetailLine => {
     const [{ code, severity, subject, muted }] = group;
     const where = subject.kind === "host" ? "" : ` on ${hostsText(group)}`;

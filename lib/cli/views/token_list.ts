@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Token } from "../../model/api.gen.ts";
-import { reachText, readableScopeText, scopeText } from "../../model/access/scope_text.ts";
+import { reachText, readableScopeText } from "../../model/access/scope_text.ts";
 import { instant } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 
@@ -12,8 +12,7 @@ export const tokenView = (hostName: (uuid: string) => string): View<Token> => ({
     { heading: "ROLE", text: ({ role }) => role, minWidth: 8 },
     {
       heading: "FOR",
-      text: (token) => reachText(token, (scope) => scopeText(scope, hostName)),
-      terminalText: (token) => reachText(token, (scope) => readableScopeText(scope, hostName)),
+      text: (token) => reachText(token, (scope) => readableScopeText(scope, hostName)),
       minWidth: 3,
       spare: 4,
     },

@@ -83,8 +83,7 @@ export const HOST_USAGE_VIEW: View<HostUsage> = {
     { heading: "BY VMS", text: ({ host }) => amount(host.resources.memory.usedvms), right: true, spare: 4 },
     {
       heading: "LEFT",
-      text: ({ host }) => amount(headroomOf(host.resources)),
-      terminalText: ({ host }) => remainder(headroomOf(host.resources)),
+      text: ({ host }) => remainder(headroomOf(host.resources)),
       right: true,
       spare: 1,
     },

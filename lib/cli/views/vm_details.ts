@@ -169,7 +169,7 @@ export async function vmText(
       table: await printer.table(
         {
           columns: withSettings(
-            [...netColumns(printer.terminal.isTerminal), ...identityColumns(def.nets, "NIC NAME")],
+            [...netColumns(), ...identityColumns(def.nets, "NIC NAME")],
             def.nets,
             netSettings,
           ),
@@ -298,14 +298,12 @@ function netSettings(net: Net): string {
   return Object.values(netSettingWords(net)).join(", ");
 }
 
-/** Programs that read the table know a managed network as its bridge. */
-function netColumns(isTerminal: boolean) {
-  const managed = (net: Net): string | undefined => isTerminal ? networkOf(net) : undefined;
-  const typeOf = (net: Net): string => managed(net) ? "managed" : enumName(NetType, net.nettype);
+function netColumns() {
+  const typeOf = (net: Net): string => networkOf(net) ? "managed" : enumName(NetType, net.nettype);
   return [
     {
       heading: "NAME",
-      text: (net: Net) => isKeptNet(net) ? `${net.name} (${KEPT})` : managed(net) ?? net.name,
+      text: (net: Net) => isKeptNet(net) ? `${net.name} (${KEPT})` : networkOf(net) ?? net.name,
     },
     { heading: "TYPE", text: (net: Net) => isKeptNet(net) ? kindOfNet(net) : typeOf(net) },
     { heading: "MODEL", text: ({ model }: Net) => enumName(NetModel, model), spare: 1 },

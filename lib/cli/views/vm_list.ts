@@ -25,8 +25,8 @@ export function vmListView(
     readonly now: number;
     /** The keys of all leases, if they are known. */
     readonly leases?: ReadonlySet<string> | undefined;
-    /** Adds the sizes of the VMs. Scripts rely on the columns of piped output. */
-    readonly isAtTerminal?: boolean;
+    /** Adds the vCPUs and the memory of the VMs. */
+    readonly withSizes?: boolean;
     readonly why?: ReadonlyMap<string, string>;
     /** The addresses of guests by UUID, if they were asked for. */
     readonly addresses?: ReadonlyMap<string, readonly string[]> | undefined;
@@ -34,7 +34,7 @@ export function vmListView(
     readonly knownAddresses?: ReadonlyMap<string, readonly string[]> | undefined;
   },
 ): View<VmItem> {
-  const { hostName, now, why, addresses } = o;
+  const { hostName, now, why, addresses, knownAddresses } = o;
   return {
     name: ({ name }) => name,
     columns: [
@@ -46,18 +46,11 @@ export function vmListView(
         style: ({ otherhosts }) => otherhosts.length > 0 ? "red" : undefined,
         minWidth: 6,
       },
-      ...o.isAtTerminal ? SIZE_COLUMNS : [],
       ...addresses
         ? [{
           heading: "ADDRESSES",
           text: ({ uuid }: VmItem) => addresses.get(uuid)?.join(" ") ?? "-",
           minWidth: 15,
-        }]
-        : o.knownAddresses
-        ? [{
-          heading: "ADDRESS",
-          text: ({ uuid }: VmItem) => mainAddress(o.knownAddresses?.get(uuid)),
-          spare: 1,
         }]
         : [],
       { heading: "VLAN", text: ({ vlanid }) => vlanid === 0 ? "-" : String(vlanid), right: true, spare: 4 },
@@ -68,6 +61,14 @@ export function vmListView(
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
       ...why !== undefined && why.size > 0
         ? [{ heading: "WHY", text: ({ uuid }: VmItem) => why.get(uuid) ?? "-", minWidth: 12, wraps: true }]
+        : [],
+      ...o.withSizes ? SIZE_COLUMNS : [],
+      ...knownAddresses
+        ? [{
+          heading: "ADDRESS",
+          text: ({ uuid }: VmItem) => mainAddress(knownAddresses.get(uuid)),
+          spare: 1,
+        }]
         : [],
     ],
     record: (vm) => ({

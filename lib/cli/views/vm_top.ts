@@ -62,7 +62,7 @@ const GUESTS_VIEW: View<NamedUsage> = {
     figureColumn("written", 1),
     figureColumn("received", 2),
     figureColumn("sent", 2),
-    ...GUEST_FIGURES.map((figure) => ({ ...figureColumn(figure), wide: true, terminalOnly: true })),
+    ...GUEST_FIGURES.map((figure) => ({ ...figureColumn(figure), wide: true })),
   ],
   record: (guest) => ({ ...guest }),
 };
@@ -85,10 +85,10 @@ export interface Course {
 }
 
 /** The rows of {@link HOUR_VIEW}. */
-export function coursesOf(samples: Samples, withGuestFigures: boolean): readonly Course[] {
+export function coursesOf(samples: Samples): readonly Course[] {
   return [
     ...USAGE_FIGURES,
-    ...GUEST_FIGURES.filter((figure) => withGuestFigures && isMeasured(samples, figure)),
+    ...GUEST_FIGURES.filter((figure) => isMeasured(samples, figure)),
   ]
     .map((figure) => ({ figure, ts: samples.ts, values: samples[figure] ?? [] }));
 }

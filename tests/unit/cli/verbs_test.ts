@@ -93,10 +93,11 @@ Deno.test("the standard verbs work on a daemon", async (t) => {
     assert.equal(await virtx("vm list -l env=prod -o name"), "");
   });
 
-  await t.step("vm list has more columns at a terminal only", async () => {
+  await t.step("vm list has the same columns in a pipe as at a terminal", async () => {
     await virtx("vm start copy");
-    assert.match(await virtx("vm list"), /^NAME +STATE +HOST +VLAN +UPDATED\n/);
-    assert.match(await virtx("vm list", 0, ""), /HOST +VCPUS +MEMORY +ADDRESS[^]*web .* 2 +64 ?MiB +-/);
+    const table = /NAME +STATE +HOST +VLAN +UPDATED +VCPUS +MEMORY +ADDRESS[^]*web .* 2 +64 ?MiB +-/;
+    assert.match(await virtx("vm list"), table);
+    assert.match(await virtx("vm list", 0, ""), table);
   });
 
   await t.step("create never overwrites, and update never creates", async () => {

@@ -48,8 +48,7 @@ Deno.test("a terminal has one row for 26 VMs, and a pipe one for each", () => {
     row,
     /^warning \| backup_failed \| 26 VMs \| virt1 .* web0 and 25 more: backup of web0 has failed\. Fix it\.$/,
   );
-  assert.equal(problemLines(many(6), true).length, 2);
-  assert.equal(problemLines(many(6), false).length, 7);
+  assert.equal(problemLines(many(6)).length, 2);
 });
 
 Deno.test("the list of all servers has a row for each cause of each server, also beyond its limit", async () => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../../model/error.ts";
-import { reachText, readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
+import { reachText, readableScopeText } from "../../../model/access/scope_text.ts";
 import { scopeIn } from "../../changes/scope_input.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -18,10 +18,9 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   await cluster.call("PUT /oidc/groups/{name}", { name, body: { role, scope, team } });
-  const describe = context.out.isTerminal ? readableScopeText : scopeText;
   context.printer.done(
     { name, role, scope, team },
-    `${name}: ${role} for ${reachText({ scope, team }, describe)}`,
+    `${name}: ${role} for ${reachText({ scope, team }, readableScopeText)}`,
   );
   return ExitCode.ok;
 }
@@ -44,8 +43,7 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
       { heading: "ROLE", text: ({ role }) => role },
       {
         heading: "SCOPE",
-        text: (group) => reachText(group, scopeText),
-        terminalText: (group) => reachText(group, readableScopeText),
+        text: (group) => reachText(group, readableScopeText),
         minWidth: 20,
         wraps: true,
       },

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ROLES } from "../../../model/access/principal.ts";
-import { readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
+import { readableScopeText } from "../../../model/access/scope_text.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import { renderDetails } from "../../output/details.ts";
@@ -10,7 +10,6 @@ export async function run({ cluster, printer, out }: Context): Promise<ExitCode>
   const settings = await (await cluster()).call("GET /oidc");
   const { confidential = false } = await (await cluster()).call("GET /oidc/client");
   const { issuer, keys, client, claim, roles, groups = [] } = settings;
-  const describe = out.isTerminal ? readableScopeText : scopeText;
   await printer.one(
     { name: () => issuer, record: () => ({ issuer, client, keys, claim, roles, groups, confidential }) },
     settings,
@@ -26,7 +25,9 @@ export async function run({ cluster, printer, out }: Context): Promise<ExitCode>
           heading: `Roles by the claim ${claim}`,
           lines: [
             ...ROLES.map((role) => [role, roles[role].join(", ")] as const),
-            ...groups.map(({ name, role, scope }) => [role, `${name}, for ${describe(scope)}`] as const),
+            ...groups.map(({ name, role, scope }) =>
+              [role, `${name}, for ${readableScopeText(scope)}`] as const
+            ),
           ],
         },
       ], out.colours),

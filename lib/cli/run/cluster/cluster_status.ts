@@ -153,7 +153,7 @@ export async function run(context: Context): Promise<ExitCode> {
       ? [["CA rotation", recertificationText(recertification, context.now()), "yellow"] as const]
       : [],
     ...amiss.map(({ reason }) => ["Problem", sanitize(reason), "red"] as const),
-    ...problemLines(problems, context.out.isTerminal),
+    ...problemLines(problems),
     ["Running", counted(status.operations, "operation")],
     ...status.silent.length > 0 ? [["No answer from", status.silent.join(", "), "yellow"] as const] : [],
   ];

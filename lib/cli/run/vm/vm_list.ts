@@ -59,8 +59,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   } else {
     const why = await pauseReasons(cluster, items);
     const leases = format.kind === "wide" ? await leaseKeys(cluster) : undefined;
-    const isAtTerminal = isForPeople(format) && context.printer.terminal.isTerminal;
-    const knownAddresses = isAtTerminal && !addresses ? await addressesIfKnown(cluster, items) : undefined;
+    const knownAddresses = isForPeople(format) && !addresses
+      ? await addressesIfKnown(cluster, items)
+      : undefined;
     await context.printer.list(
       vmListView({
         hostName: names,
@@ -68,7 +69,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         why,
         leases,
         addresses,
-        isAtTerminal,
+        withSizes: true,
         knownAddresses,
       }),
       items,

@@ -10,7 +10,6 @@ import type { Input } from "../../core/input.ts";
 import { nameList } from "../../output/human.ts";
 import { showTop } from "../../views/top.ts";
 import { coursesOf, guestsViewBy, HOUR_VIEW, type NamedUsage, TREND_SAMPLES } from "../../views/vm_top.ts";
-import { isDocument } from "../../output/format.ts";
 
 /** Hosts that are asked at a time. */
 const CONCURRENCY = 16;
@@ -30,10 +29,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const [cluster, ref] = [await context.cluster(), input.argument("vm")];
   if (ref !== undefined) {
     const { uuid, name } = await findVm(cluster, ref);
-    // Programs that read lines expect those of 0.4.
-    const withGuestFigures = context.out.isTerminal || isDocument(context.options.format);
-    const read = async () =>
-      coursesOf(await cluster.call("GET /vms/{uuid}/samples", { uuid }), withGuestFigures);
+    const read = async () => coursesOf(await cluster.call("GET /vms/{uuid}/samples", { uuid }));
     return await showTop(context, input, {
       title: `The last hour of ${name}`,
       view: HOUR_VIEW,

@@ -14,7 +14,7 @@ import type { Cluster } from "../../../client/cluster.ts";
 import { parseEndpoint } from "../../../client/endpoint.ts";
 import { hostNames } from "../../../client/hosts.ts";
 import { requestFor } from "../../../client/routes.ts";
-import { reachText, readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
+import { reachText, readableScopeText } from "../../../model/access/scope_text.ts";
 import type { InvitedUser, UserAccount, UserCredentials } from "../../../model/api.gen.ts";
 import { ignoring, VirtxError } from "../../../model/error.ts";
 import { credentialsText } from "../model/left_behind.ts";
@@ -167,8 +167,7 @@ function userView(hostName: (uuid: string) => string): View<UserAccount> {
       { heading: "ROLE", text: ({ role }) => role, minWidth: 8 },
       {
         heading: "FOR",
-        text: (user) => reachText(user, (scope) => scopeText(scope, hostName)),
-        terminalText: (user) => reachText(user, (scope) => readableScopeText(scope, hostName)),
+        text: (user) => reachText(user, (scope) => readableScopeText(scope, hostName)),
         minWidth: 3,
         spare: 3,
       },

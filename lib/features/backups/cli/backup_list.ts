@@ -97,7 +97,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         text: ({ test }) => test ? `${test.passed ? "passed" : "failed"} ${instant(test.time)}` : "never",
         wide: true,
       },
-      ...backups.some(labelsOf) ? [{ heading: "NOTE", text: labelsOf, minWidth: 9, terminalOnly: true }] : [],
+      ...backups.some(labelsOf) ? [{ heading: "NOTE", text: labelsOf, minWidth: 9 }] : [],
     ],
     record: (backup) => ({
       ...backup,

@@ -37,10 +37,10 @@ export async function list(context: Context, input: Input): Promise<ExitCode> {
       { heading: "TAKEN", text: ({ taken }) => instant(taken), spare: 2 },
       { heading: "JOB", text: ({ job }) => job || "-", spare: 1 },
       { heading: "WRITER", text: writerText },
-      { heading: "STATE", text: ({ state }) => state ?? "-", terminalOnly: true },
       { heading: "SIZE", text: ({ size }) => amount(size), right: true },
       { heading: "SNAPSHOT", text: ({ snapshot }) => snapshot.slice(0, 8), spare: 3 },
       { heading: "UUID OF VM", text: ({ vm }) => vm, wide: true },
+      { heading: "STATE", text: ({ state }) => state ?? "-" },
     ],
     record: (backup) => ({ ...backup, vmuuid: backup.vm, taken: instantOrNull(backup.taken) }),
   }, backups);

@@ -69,8 +69,8 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
       { heading: "URL", text: ({ url }) => url, minWidth: 20 },
       { heading: "KEEP", text: (target) => target.appendonly ? "append-only" : keepText(target) },
       { heading: "CHECKED", text: ({ checked }) => checked ? instant(checked) : "never" },
-      { heading: "LOCK", text: lockText, spare: 1, terminalOnly: true },
       { heading: "PROBLEM", text: ({ problem }) => problem || "-", minWidth: 10, wraps: true },
+      { heading: "LOCK", text: lockText, spare: 1 },
     ],
     record: (target) => ({
       ...target,

@@ -22,7 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   await cluster.call("POST /backup-jobs/{name}/run", { name });
   if (!input.flag("wait")) {
     printer.done({ name }, `${name}: starts within 30 seconds; see virtx operation list`);
-    if (context.err.isTerminal && !context.options.quiet) {
+    if (!context.options.quiet) {
       context.err.line("With --wait, it starts at once and shows the result.");
     }
     return ExitCode.ok;

@@ -78,14 +78,13 @@ export async function list({ cluster, printer }: Context): Promise<ExitCode> {
       { heading: "SPACE", text: ({ source }) => source ? spaceText(source) : "", spare: 2 },
       { heading: "KEEP", text: ({ source }) => source ? keepText(source) : "", spare: 1 },
       { heading: "ADDRESS", text: ({ source }) => source?.address ?? "", wide: true },
+      { heading: "POOL", text: ({ source }) => source?.pool ?? "", wide: true },
+      { heading: "ERROR", text: ({ error }) => error, minWidth: 10, wraps: true },
       {
         heading: "SELECTS",
         text: ({ source }) => source ? selectionText(source) : "",
         wide: true,
-        terminalOnly: true,
       },
-      { heading: "POOL", text: ({ source }) => source?.pool ?? "", wide: true },
-      { heading: "ERROR", text: ({ error }) => error, minWidth: 10, wraps: true },
     ],
     record: (vault) => ({
       ...vault,

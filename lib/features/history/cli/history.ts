@@ -35,9 +35,6 @@ const USAGE = [
 
 const HOST_USAGE = [...USAGE, ["memoryinuse", "Memory without caches", amount]] as const;
 
-/** Programs that read piped tables expect the rows and columns of 0.4. */
-const NOT_PIPED: readonly string[] = [...GUEST_FIGURES, "memoryinuse"];
-
 const POOL = [["used", "Used", amount], ["capacity", "Capacity", amount]] as const;
 
 const CLUSTER = [
@@ -133,9 +130,8 @@ async function print<Figure extends string>(
       ...Object.fromEntries(metrics.map(([figure]) => [figure, history[figure][at]])),
     })),
   });
-  const shown = metrics.filter(([figure]) => printer.terminal.isTerminal || !NOT_PIPED.includes(figure));
   const allPoints = (): Promise<string> => {
-    const columns = shown.map(([figure, , format]) => ({
+    const columns = metrics.map(([figure, , format]) => ({
       heading: figure.toUpperCase(),
       text: (at: number) => history[figure][at] === null ? "-" : format(history[figure][at] ?? 0),
       right: true,
@@ -158,7 +154,7 @@ async function print<Figure extends string>(
         column("LATEST", (values) => values.at(-1) ?? 0),
         { heading: `LAST ${range.toUpperCase()}`, text: bars, spare: 1 },
       ],
-    }, shown);
+    }, metrics);
   };
   await printer.one({ name: () => subject.name, record }, history, async () => {
     if (measured.length === 0) return `No samples in the last ${range}.\n`;

@@ -20,7 +20,7 @@ export async function run({ cluster, printer, err, options }: Context): Promise<
       { heading: "EXCEPT", text: ({ except }) => except.join(", ") || "-", minWidth: 6 },
       { heading: "SENDERS", text: () => senders.join(", "), wide: true },
       { heading: "FORMAT", text: (target) => formatOf(target) ?? "-", wide: true },
-      { heading: "ALSO", text: extrasOf, terminalOnly: true, spare: 1 },
+      { heading: "ALSO", text: extrasOf, spare: 1 },
     ],
     record(target) {
       const { name, url, to, from = null, user = null, plaintext = false, severity, only, except } = target;

@@ -83,14 +83,12 @@ export async function list({ cluster: connect, printer }: Context): Promise<Exit
         heading: "BANDWIDTH",
         text: ({ bitrate }) => bitrate ? formatBitrate(bitrate) : "",
         wide: true,
-        terminalOnly: true,
       },
-      { heading: "SHARE", text: ({ share = "" }) => share, wide: true, terminalOnly: true },
+      { heading: "SHARE", text: ({ share = "" }) => share, wide: true },
       {
         heading: "TRASH",
         text: ({ trashdays }) => trashdays ? `${trashdays}d` : "",
         wide: true,
-        terminalOnly: true,
       },
     ],
     record: (remote) => ({

@@ -40,16 +40,15 @@ export async function list({ cluster, printer, now }: Context): Promise<ExitCode
       { heading: "GENERATION", text: ({ generation }) => String(generation), right: true, wide: true },
       { heading: "UUID", text: ({ uuid }) => uuid, wide: true },
       {
-        heading: "VERIFIED",
-        text: ({ verified }) => verified ? instant(verified) : "never",
-        wide: true,
-        terminalOnly: true,
-      },
-      {
         heading: "NOTE",
         text: noteOf,
         minWidth: 10,
         wraps: true,
+      },
+      {
+        heading: "VERIFIED",
+        text: ({ verified }) => verified ? instant(verified) : "never",
+        wide: true,
       },
     ],
     record: recordOf,

@@ -17,7 +17,7 @@ export async function overview(
 ): Promise<ExitCode> {
   const { items: servers } = await (await cluster()).call("GET /remote-overview");
   const problems = problemsOn(servers);
-  if (input.flag("problems") && options.format.kind === "table" && printer.terminal.isTerminal) {
+  if (input.flag("problems") && options.format.kind === "table") {
     await printer.list({
       name: ([{ code }]) => code,
       columns: [

@@ -9,7 +9,7 @@ import type { View } from "../../../cli/output/printer.ts";
 import { showWarning } from "../../../cli/changes/answer_warning.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { hostNames } from "../../../client/hosts.ts";
-import { readableScopeText, scopeText } from "../../../model/access/scope_text.ts";
+import { readableScopeText } from "../../../model/access/scope_text.ts";
 import type { Team } from "../../../model/api.gen.ts";
 
 export async function set(context: Context, input: Input): Promise<ExitCode> {
@@ -57,8 +57,7 @@ function teamView(hostName: (uuid: string) => string): View<Team> {
       },
       {
         heading: "SCOPE",
-        text: ({ scope }) => scopeText(scope, hostName),
-        terminalText: ({ scope }) => readableScopeText(scope, hostName),
+        text: ({ scope }) => readableScopeText(scope, hostName),
         minWidth: 20,
         wraps: true,
       },

@@ -127,7 +127,7 @@ test("OpenTofu manages a site", async (t) => {
   await step("it creates every kind, and the second plan is empty", async () => {
     await tofu.write(config);
     assert.equal((await tofu.apply()).filter((done) => done.startsWith("create ")).length, 12);
-    assert.match((await virtx("team list")).stdout, /blue +ada +team=blue, at most 8192 MiB/);
+    assert.match((await virtx("team list")).stdout, /blue +ada +team=blue, at most 8 ?GiB/);
     await tofu.assertNoChanges();
     assert.equal(await names("vm list -l name=db,state=running"), "db");
     assert.equal((await get("db")).disks.length, 2);
