@@ -21,7 +21,7 @@ export interface Rule {
   readonly description?: string | undefined;
 }
 
-/** The lists are separate because older clients and hosts take every item of `rules` as allowing. */
+/** The lists are separate because the API defines every item of `rules` as allowing. */
 export interface RuleLists {
   readonly rules: readonly Rule[];
   readonly deny?: readonly Rule[] | undefined;

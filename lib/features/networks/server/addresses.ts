@@ -17,7 +17,7 @@ import { fixedIndex, guestIndex, rangeOf, reservedIn } from "../model/addresses.
 /** Addresses per object: 10,000 NICs are 40 objects for each host to follow. */
 const BLOCK = 256;
 const ATTEMPTS = 50;
-/** Stands in an extra claim's `mac`. A host of 0.4 would take that claim for the NIC's only address. */
+/** Stands in an extra claim's `mac`, so that only the claim of its first address has a NIC's own. */
 const NO_MAC = "00:00:00:00:00:00";
 
 /** `vm` is empty once the NIC is gone. The claim stays, so that a restored NIC gets its address back. */

@@ -16,14 +16,12 @@ import { onHost } from "./plan.ts";
 import { newNetwork, type Site, takenAddress } from "./settings.ts";
 import { type Holder, isInAny, subnetsOf } from "../model/addresses.ts";
 import { clash, contradiction, idleNatSettings, type NetworkRequest } from "../model/settings.ts";
-import { isLegacyRule } from "../model/legacy_rules.ts";
-import { allRules, peersOf, type Rule, ruleKey, ruleText } from "../model/rules.ts";
+import { allRules, peersOf, type Rule, ruleKey } from "../model/rules.ts";
 import { Forwards } from "./forwards.ts";
 import { Inspection } from "./inspection.ts";
 import { tagsIn } from "./membership.ts";
 import { requireUnreferenced, whyUnresolved } from "./references.ts";
 import { type AskHosts, type Change, existing, Rollout, summary } from "./rollout.ts";
-import { EXTRA_ADDRESSES } from "./objects.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 
 const FINDINGS_MAX = 2_000;
@@ -71,15 +69,12 @@ export class Administration {
       const isKnown = names.includes(host) || Object.hasOwn(old?.uplinks ?? {}, host);
       refuse("invalid", !isKnown && `there is no host ${JSON.stringify(host)}`);
     }
-    if (request.firewall && request.firewall !== old?.firewall) {
-      this.#rollout.requireUpgraded(msg`a firewall group for a whole network`);
-      if (!how.defersReferences) refuse("invalid", await whyUnresolved(this.o, `group:${request.firewall}`));
+    if (request.firewall && request.firewall !== old?.firewall && !how.defersReferences) {
+      refuse("invalid", await whyUnresolved(this.o, `group:${request.firewall}`));
     }
-    if (request.routed?.length && !old?.routed?.length) this.#rollout.requireUpgraded(msg`routed subnets`);
     const natAddresses = isSameData(request.nat_addresses, old?.nat_addresses)
       ? []
       : request.nat_addresses ?? [];
-    if (natAddresses.length > 0) this.#rollout.requireUpgraded(msg`a NAT address`, EXTRA_ADDRESSES);
     if (old?.nat && request.nat === false && !how.defersReferences) {
       const needy = (await this.forwards.list()).filter(({ network }) => network === name).map(({ name }) =>
         name
@@ -111,7 +106,7 @@ export class Administration {
       refuse("conflict", summary(misfits));
       return next;
     };
-    await this.#rollout.guarded(Boolean(request.firewall), how, () => networks.change(name, edit, how));
+    await networks.change(name, edit, how);
     // Of two hosts that create clashing networks at once, at least one sees the other's now.
     const late = !old && !how.isDryRun && clash(fresh, (await networks.all()).values());
     if (late) await networks.change(name, (now) => now?.id === fresh.id ? undefined : now);
@@ -129,7 +124,7 @@ export class Administration {
     const network = await this.network(name);
     await this.#requireUnused(msg`delete network "${name}"`, `network ${name}`);
     await requireUnreferenced(this.o, `network:${name}`, msg`delete network "${name}"`);
-    await this.#rollout.guarded(false, how, () => this.o.networks.change(name, () => undefined, how));
+    await this.o.networks.change(name, () => undefined, how);
     if (!how.isDryRun) await this.addresses.forget(network);
     return await this.#rollout.spread(how);
   }
@@ -145,8 +140,6 @@ export class Administration {
     const added = allRules({ rules: request.rules ?? [], deny: request.deny }).filter((rule) =>
       !had.has(ruleKey(rule))
     );
-    const novel = added.find((rule) => !isLegacyRule(rule));
-    if (novel) this.#rollout.requireUpgraded(msg`the rule ${ruleText(novel)}`);
     for (const peer of how.defersReferences ? [] : peersOf([{ rules: added }])) {
       const why = peer !== `group:${name}` && await whyUnresolved(this.o, peer);
       if (why) {
@@ -167,7 +160,7 @@ export class Administration {
         ...deny.length > 0 && { deny: withKeptDescriptions(deny, now?.deny ?? []) },
       };
     };
-    await this.#rollout.guarded(Boolean(request.deny?.length), how, () => firewalls.change(name, edit, how));
+    await firewalls.change(name, edit, how);
     const warnings = await Promise.all([
       this.#rollout.spread(how),
       this.inspection.shadowed({ name, rules: [], tags: [], ...old, ...given(request) }),
@@ -183,7 +176,7 @@ export class Administration {
     if (!how.defersReferences) {
       await requireUnreferenced(this.o, `group:${name}`, msg`delete firewall group "${name}"`);
     }
-    await this.#rollout.guarded(false, how, () => this.o.firewalls.change(name, () => undefined, how));
+    await this.o.firewalls.change(name, () => undefined, how);
     return await this.#rollout.spread(how);
   }
 
@@ -317,7 +310,7 @@ export class Administration {
   }
 }
 
-/** Older clients know no descriptions, so a rule keeps its own until it is set to "". */
+/** A rule that is sent without a description keeps its own, until it is set to "". */
 function withKeptDescriptions<T extends Rule>(
   rules: readonly T[],
   before: readonly Rule[],

@@ -12,13 +12,10 @@ import { missingPackages, output } from "./tools.ts";
 const SYSTEMCTL = { path: "/usr/bin/systemctl", from: "systemd" };
 const ANSWER_MS = 60_000, START_LOOKS = 300, LOOK_MS = 100;
 
-export const OUTDATED_AGENT =
-  `the network agent is of an older version; run systemctl restart ${AGENT_SERVICE}`;
-
 /** Talks to this host's network agent, and enables its service when it is first needed. */
 export class AgentClient implements Disposable {
-  /** From its answer to the last plan. "outdated" if it is still the agent of 0.3. */
-  notes: AgentNotes | "outdated" | undefined;
+  /** From its answer to the last plan. */
+  notes: AgentNotes | undefined;
   readonly #client: Deno.HttpClient;
 
   /** @param testRoot with it, tests run the agent themselves */
@@ -44,7 +41,7 @@ export class AgentClient implements Disposable {
    */
   async dhcpBlockers(mayStart: boolean): Promise<readonly string[]> {
     for (let looks = 0;; looks++) {
-      const tables = await this.#ask("GET", null).catch(() => []); // an older agent refuses the question
+      const tables = await this.#ask("GET", null).catch(() => []); // nft may be missing
       if (tables || !mayStart || this.testRoot !== undefined) return (tables ?? []) as readonly string[];
       if (looks === START_LOOKS) silent();
       await (looks === 0 ? start() : delay(LOOK_MS));
@@ -57,7 +54,6 @@ export class AgentClient implements Disposable {
 
   /** What is in force for a VM, or else for all. @throws VirtxError conflict */
   async enforced(vm?: string): Promise<Enforced> {
-    if (this.notes === "outdated") throw new VirtxError("conflict", safe(OUTDATED_AGENT));
     return await this.probe({ step: "enforced", vm }) as Enforced;
   }
 
@@ -78,7 +74,7 @@ export class AgentClient implements Disposable {
       .catch(() => signal.aborted ? silent() : undefined);
     if (answer && !answer.isOk) throw new VirtxError("conflict", answer.text);
     if (method === "PUT") {
-      this.notes = answer && (answer.notes ? JSON.parse(decodeURIComponent(answer.notes)) : "outdated");
+      this.notes = answer?.notes ? JSON.parse(decodeURIComponent(answer.notes)) : undefined;
     }
     return answer && JSON.parse(answer.text);
   }

@@ -24,7 +24,6 @@ import { CLUSTER_SERVICES } from "./host_services.ts";
 import { originsOf, tagsIn } from "./membership.ts";
 import { type Change, existing, type Rollout } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
-import { EXTRA_ADDRESSES } from "./objects.ts";
 import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 import { allWarnings, mention, Message, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
@@ -84,9 +83,7 @@ export class Forwards {
     const networks = await this.o.networks.all();
     const network = networks.get(forward.network);
     this.#authorize(operator, forward, networks);
-    this.rollout.requireUpgraded(msg`port forwards`);
     refuse("invalid", contradiction(forward, [...networks.values()]));
-    if (rangesOf(forward).length > 1) this.rollout.requireUpgraded(msg`a list of ports`, EXTRA_ADDRESSES);
     if (!how.defersReferences || !how.isDryRun) {
       const macs = network ? await this.#macsOf(forward.vm, network) : [];
       refuse("invalid", this.#whyNoTarget(forward, network, macs));
@@ -177,7 +174,6 @@ export class Forwards {
   #withNic(forward: Forward, old: Forward | undefined, macs: readonly string[]): Forward {
     const usual = macs.find((mac) => mac === old?.mac) ?? macs[0];
     const { mac = usual } = forward;
-    if (mac !== usual) this.rollout.requireUpgraded(msg`a forward to another NIC`, EXTRA_ADDRESSES);
     return macs.length > 1 || mac === old?.mac ? { ...forward, mac } : forward;
   }
 

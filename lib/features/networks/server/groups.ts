@@ -1,17 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ClusterObjects } from "../../../registry/cluster_objects.ts";
-import { isSameData } from "../../../std/json.ts";
-import { legacyRules } from "../model/legacy_rules.ts";
-import { ruleKey } from "../model/rules.ts";
+import { allRules, type Rule, ruleKey, servicesOverlap } from "../model/rules.ts";
 import { type Firewall, RULES_MAX } from "../schema/networks.ts";
+import { namedPeer } from "../schema/rule_terms.ts";
 import { type StoredGroup, UPGRADE_MARKER } from "./objects.ts";
 
 type Stored = ClusterObjects<StoredGroup | undefined>;
 
-/**
- * The firewall groups. They are stored so that a host of 0.3, after a downgrade or a late return, still reads
- * each one, and allows no more than it does. It would leave a VM open whose group it cannot read.
- */
+const PLAIN_PROTOCOLS: readonly string[] = ["tcp", "udp", "icmp", "any"];
+/** Matches no packet. It stands for outbound rules of which none is plain. */
+const NOTHING_OUT: Rule = { direction: "out", protocol: "icmp", remote: "0.0.0.0/32" };
+
+/** The firewall groups, in whichever shape they are stored. */
 export class Groups {
   constructor(readonly stored: Stored) {}
 
@@ -35,37 +35,34 @@ export class Groups {
     edit: (now: Firewall | undefined) => Firewall | undefined,
     how?: Parameters<Stored["change"]>[2],
   ): Promise<void> {
-    await this.stored.change(name, (now) => {
-      const next = edit(now && decode(now));
-      return next && encode(next);
-    }, how);
-  }
-
-  /**
-   * No stored form makes 0.3 obey a network's group, or a deny rule against another group. But it neither
-   * starts nor receives a VM on a managed network while there is a group that it cannot read.
-   * @returns whether that has changed
-   */
-  async keepOutOlderHosts(isNeeded: boolean): Promise<boolean> {
-    const marker = isNeeded ? { name: UPGRADE_MARKER, rules: [], tags: [] } : undefined;
-    return Boolean(await this.stored.change(UPGRADE_MARKER, () => marker)) !== isNeeded;
+    await this.stored.change(name, (now) => edit(now && decode(now)), how);
   }
 }
 
-function encode(group: Firewall): StoredGroup {
-  const rules = legacyRules([group]);
-  return isSameData(rules, group.rules)
-    ? group
-    : { ...group, rules: rules.slice(-RULES_MAX), all_rules: group.rules };
-}
-
-/** What a host of 0.3 has added to `rules`, or removed from them, counts. */
+/**
+ * 0.4 to 0.7 store what a group allows in `all_rules`, and its {@link plainRules} in `rules`. 0.3 edits only
+ * `rules`, so what was added there or removed counts.
+ */
 function decode({ all_rules, ...group }: StoredGroup): Firewall {
   if (!all_rules) return group;
-  const written = new Set(encode({ ...group, rules: all_rules }).rules.map(ruleKey));
+  const written = new Set(plainRules({ ...group, rules: all_rules }).map(ruleKey));
   const removed = written.difference(new Set(group.rules.map(ruleKey)));
   const added = group.rules.filter((rule) => !written.has(ruleKey(rule)));
   return { ...group, rules: [...all_rules.filter((rule) => !removed.has(ruleKey(rule))), ...added] };
+}
+
+/** The rules that allow one of four protocols by subnet, and that no deny rule overlaps. */
+function plainRules(group: Firewall): readonly Rule[] {
+  const rules = allRules(group);
+  const denying = rules.filter(({ action }) => action);
+  const plain = rules.filter((rule) =>
+    !rule.action && PLAIN_PROTOCOLS.includes(rule.protocol) && !namedPeer(rule.remote) &&
+    !denying.some((one) => servicesOverlap(one, rule))
+  );
+  const isOutbound = ({ direction }: Rule): boolean => direction === "out";
+  return (rules.some(isOutbound) && !plain.some(isOutbound) ? [...plain, NOTHING_OUT] : plain).slice(
+    -RULES_MAX,
+  );
 }
 
 function decodeAll(all: ReadonlyMap<string, StoredGroup>): ReadonlyMap<string, Firewall> {

@@ -11,29 +11,27 @@ import { type Assignment, bridgeOf, networkOf } from "../../../model/network.ts"
 import type { Vmdef } from "../../../model/vm.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import { isWildcard, type Listener, listenersOverlap, listenerText } from "../model/forwards.ts";
+import { peersOf } from "../model/rules.ts";
 import type { NicState, VmFirewall } from "../schema/reports.ts";
 import { GuestNics } from "./guest_nics.ts";
 import { blockade, HostFaults } from "./host_faults.ts";
 import { exposedListeners } from "./host_services.ts";
 import { type TaggedGroup, tagsIn } from "./membership.ts";
 import { nicStates, vmFirewall } from "./nic_states.ts";
-import { hasExtraAddresses, isLegacyPlan } from "./plan_format.ts";
 import { Coalescer } from "../../../std/coalescer.ts";
 import { isSameData } from "../../../std/json.ts";
 import { Job } from "../../../std/regularly.ts";
 import type { AddressSet, Forward, Network, NetworkStep } from "../schema/networks.ts";
 import { Addresses } from "./addresses.ts";
-import { AgentClient, OUTDATED_AGENT } from "./agent_client.ts";
+import { AgentClient } from "./agent_client.ts";
 import { readFacts } from "./host_devices.ts";
 import { hostPlan, type Tenant } from "./host_plan.ts";
 import { managedNic, managedNicsIn } from "../../../host/nics.ts";
-import { type AgentNotes, EMPTY_PLAN, type Enforced, onHost, type Plan } from "./plan.ts";
+import { EMPTY_PLAN, type Enforced, onHost, type Plan } from "./plan.ts";
 import { fixedIndex, subnetsOf } from "../model/addresses.ts";
-import { joined, messageAt, type MessageLike, msg, safe } from "../../../model/message.ts";
+import { joined, messageAt, type MessageLike, msg } from "../../../model/message.ts";
 import { isActive } from "../../../host/local_domains.ts";
 import { hostFirewallName, hostFirewallRemedy } from "./host_firewall.ts";
-import { UPGRADE_MARKER } from "./objects.ts";
-import { olderHosts } from "./older_hosts.ts";
 import { addressesOf } from "./facts.ts";
 import type { HostNetworksOptions } from "./options.ts";
 import { LocalClaims } from "./local_claims.ts";
@@ -157,18 +155,16 @@ export class HostNetworks implements AsyncDisposable {
     if (request.step === "blocked" || request.step === "disconnect") {
       await this.#sync();
       if (this.#problems.size === 0) return { items: [], total: 0, unattributed: 0 };
-      if (this.#isAgentOutdated) throw new VirtxError("conflict", safe(OUTDATED_AGENT));
     }
     if (request.step === "sync" || request.step === "listen") await this.#sync();
     if (request.step !== "sync") return await this.#agent.probe(request);
     const network = this.#o.networks.cached.get(request.network ?? "");
-    const blocked = network && onHost(network, this.#hostName) && blockade(this.#notes, network);
-    const isOutdated = this.#problems.values().some((problem) => String(problem) === OUTDATED_AGENT);
+    const blocked = network && onHost(network, this.#hostName) && blockade(this.#agent.notes, network);
     const { networks, firewalls, sets, forwards } = this.#o;
     return {
       rejected: networks.flaw ?? firewalls.stored.flaw ?? sets.flaw ?? forwards.flaw ??
-        (this.#forwarded.length > 0 && this.#notes?.staleConnections || undefined),
-      problem: isOutdated ? OUTDATED_AGENT : String(this.#problems.get(request.network ?? "") ?? ""),
+        (this.#forwarded.length > 0 && this.#agent.notes?.staleConnections || undefined),
+      problem: String(this.#problems.get(request.network ?? "") ?? ""),
       blocked: blocked && `${blocked}; ${this.#firewallRemedy}`,
     };
   }
@@ -187,16 +183,16 @@ export class HostNetworks implements AsyncDisposable {
       const what = `${hostFirewallName(tables)} drops guests' DHCP requests`;
       return { dropsDhcp: true, message: `on ${this.#hostName}, ${what}; ${hostFirewallRemedy(tables)}` };
     }
-    if (!network || !blockade(this.#notes, network)) return undefined;
+    if (!network || !blockade(this.#agent.notes, network)) return undefined;
     await orRefusal(this.#pushes.run()); // it may just have been opened
-    const blocked = blockade(this.#notes, network);
+    const blocked = blockade(this.#agent.notes, network);
     return blocked
       ? { dropsDhcp: false, message: `on ${this.#hostName}, ${blocked}; ${this.#firewallRemedy}` }
       : undefined;
   }
 
   get #firewallRemedy(): string {
-    return hostFirewallRemedy(this.#notes?.blockers ?? []);
+    return hostFirewallRemedy(this.#agent.notes?.blockers ?? []);
   }
 
   /** Why a network does not work here. A VM that is here already may start as long as there is a bridge. */
@@ -285,15 +281,6 @@ export class HostNetworks implements AsyncDisposable {
 
   get #hostName(): string {
     return this.#o.inventory.host(this.#o.monitor.uuid)?.def.name ?? "";
-  }
-
-  get #notes(): AgentNotes | undefined {
-    return this.#agent.notes === "outdated" ? undefined : this.#agent.notes;
-  }
-
-  /** Whether it is still that of 0.4 or earlier. */
-  get #isAgentOutdated(): boolean {
-    return this.#agent.notes !== undefined && this.#notes?.staleConnections === undefined;
   }
 
   get #ownListeners(): readonly Listener[] {
@@ -487,22 +474,19 @@ export class HostNetworks implements AsyncDisposable {
         )
       ),
     });
-    this.#followsOthers = forwards.length > 0 || !isLegacyPlan(plan);
+    this.#followsOthers = forwards.length > 0 || peersOf(plan.groups).length > 0 ||
+      plan.networks.some(({ published }) => published?.length);
     const outcome = await orRefusal(this.#agent.apply(plan).then((told) => new Map(Object.entries(told))));
-    const isBeyondAgent = this.#agent.notes === "outdated" && !isLegacyPlan(plan) ||
-      this.#isAgentOutdated && hasExtraAddresses(plan);
-    const outdated = isBeyondAgent ? OUTDATED_AGENT : undefined;
     this.#problems = new Map(plan.networks.map(({ name, isolated }) => {
       const checked = isolated.includes(self)
         ? msg`it reached no other host in the last [virtx network check]`
         : "";
       return [
         name,
-        outcome instanceof VirtxError ? outcome.detail : outcome.get(name) ?? outdated ?? checked,
+        outcome instanceof VirtxError ? outcome.detail : outcome.get(name) ?? checked,
       ];
     }));
-    const works = (network: string): boolean =>
-      !(outcome instanceof VirtxError) && !outcome.has(network) && !outdated;
+    const works = (network: string): boolean => !(outcome instanceof VirtxError) && !outcome.has(network);
     this.#forwarded = (plan.forwards ?? []).filter(({ network }) => works(network)).map(({ name }) => name);
     this.#faults.replace([...this.#faultsOf(plan, forwards)]);
     if (outcome instanceof VirtxError) throw outcome;
@@ -514,27 +498,20 @@ export class HostNetworks implements AsyncDisposable {
       const reason = msg`network "${name}" does not work on ${host}: ${problem}`;
       if (problem) yield { code: "network_failed", subject: `object:networks/${name}`, reason, cause: host };
     }
-    const blocked = plan.networks.filter((network) => blockade(this.#notes, network));
+    const blocked = plan.networks.filter((network) => blockade(this.#agent.notes, network));
     if (blocked[0]) {
       const objects = blocked.map(({ name }) => `networks/${name}`);
       yield {
         code: "network_blocked",
         objects,
-        reason: msg`on ${host}, ${blockade(this.#notes, blocked[0])}`,
+        reason: msg`on ${host}, ${blockade(this.#agent.notes, blocked[0])}`,
         causes: blocked.map((network) => ({
           key: network.name,
-          reason: msg`on ${host}, ${blockade(this.#notes, network)} in network "${network.name}"`,
+          reason: msg`on ${host}, ${blockade(this.#agent.notes, network)} in network "${network.name}"`,
         })),
       };
     }
-    for (
-      const { uuid, def } of this.#o.firewalls.stored.cached.has(UPGRADE_MARKER) ? olderHosts(this.#o) : []
-    ) {
-      const reason =
-        msg`${def.name} runs virtxd 0.3, which applies neither deny rules nor a network's firewall group`;
-      yield { code: "firewall_outdated", subject: `host:${uuid}`, reason };
-    }
-    const { repaired } = this.#notes ?? {};
+    const { repaired } = this.#agent.notes ?? {};
     if (repaired && Date.now() - repaired.at < REPAIRED_MS) {
       yield {
         code: "network_repaired",

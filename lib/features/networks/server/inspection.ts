@@ -26,8 +26,6 @@ import { countedRule, portOf } from "./nic_states.ts";
 import { type Enforced, EnforcedSchema, indexesOf } from "./plan.ts";
 import { type Rollout, summary } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
-import { EXTRA_ADDRESSES } from "./objects.ts";
-import { olderHosts } from "./older_hosts.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 import { coded } from "../../../model/message_codes.ts";
 
@@ -74,7 +72,6 @@ export class Inspection {
   /** The open connections that the rules and forwards no longer allow. The step `disconnect` ends them. */
   async connections(step: "blocked" | "disconnect"): Promise<BlockedConnections> {
     const { answers, failures } = await this.rollout.ask({ step }, HostConnectionsSchema);
-    const older = new Set(olderHosts(this.o, EXTRA_ADDRESSES).map(({ uuid }) => uuid));
     const items = answers.entries().flatMap(([uuid, answer]) =>
       answer.items.map((item) => (
         { ...item, vm_name: this.o.inventory.vm(item.vm)?.name ?? "", host: this.rollout.nameOf(uuid) }
@@ -85,7 +82,7 @@ export class Inspection {
       total: answers.values().reduce((sum, { total }) => sum + total, 0),
       unattributed: answers.values().reduce((sum, { unattributed }) => sum + unattributed, 0),
       missing: Array.from(failures, ([host, reason]) => (
-        { name: this.rollout.nameOf(host), reason: older.has(host) ? "it needs an upgrade" : reason }
+        { name: this.rollout.nameOf(host), reason }
       )).sort(byName),
     };
   }

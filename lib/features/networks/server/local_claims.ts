@@ -7,8 +7,6 @@ import { fixedIndex, guestIndex } from "../model/addresses.ts";
 import type { Network } from "../schema/networks.ts";
 import { type Addresses, type Claim, forwardTarget, macOf } from "./addresses.ts";
 import type { HostNetworksOptions } from "./options.ts";
-import { EXTRA_ADDRESSES } from "./objects.ts";
-import { olderHosts, requireUpgraded } from "./older_hosts.ts";
 
 /** Decides which addresses the NICs of this host's VMs ask for, and which they give up. */
 export class LocalClaims {
@@ -39,9 +37,6 @@ export class LocalClaims {
     const shared = fixed(nic).find((ip) => taken.includes(ip));
     if (shared) throw new VirtxError("invalid", msg`two NICs cannot both have ${safe(shared)}`);
     for (const ip of extra_ips) fixedIndex(network, ip);
-    if (extra_ips.some((ip) => !old?.extra_ips?.includes(ip))) {
-      requireUpgraded(this.o, msg`extra addresses`, EXTRA_ADDRESSES);
-    }
     if (!network.subnet) return;
     // Without anti-spoofing, guests may share an address on purpose.
     const added = guest_ips.filter((ip) =>
@@ -51,22 +46,20 @@ export class LocalClaims {
   }
 
   /** The static addresses of cloud-init that anti-spoofing will drop. */
-  warnings({ network: name, ip = "", guest_ips = [] }: ManagedNic): readonly string[] {
+  warnings({ network: name, guest_ips = [] }: ManagedNic): readonly string[] {
     const network = this.o.networks.cachedOf(name);
     if (!network?.guard || !network.subnet) return [];
-    return guest_ips.filter((address) => !/^fe80:/i.test(address)).flatMap((address) => {
-      const index = guestIndex(network, address);
-      const dropped = `anti-spoofing on network "${name}" drops ${address}`;
-      if (index === undefined) return `${dropped}, which is not an address for its guests`;
-      return index !== guestIndex(network, ip) && this.#isMixed
-        ? `${dropped} until all hosts are upgraded`
-        : [];
-    });
+    return guest_ips.filter((address) =>
+      !/^fe80:/i.test(address) && guestIndex(network, address) === undefined
+    )
+      .map((address) =>
+        `anti-spoofing on network "${name}" drops ${address}, which is not an address for its guests`
+      );
   }
 
   /** What a NIC can get now. A running guest keeps its first address until its next start. */
   wish(network: Network, nic: ManagedNic): ManagedNic {
-    const guest_ips = nic.guest_ips && !this.#isMixed ? nic.guest_ips : [];
+    const { guest_ips = [] } = nic;
     if (!nic.ip || !this.isPlugged(nic)) return { ...nic, guest_ips };
     const promoted = this.heldExtras(network, nic.mac).filter((ip) => ip === nic.ip);
     return { ...nic, ip: undefined, guest_ips: [...guest_ips, ...promoted] };
@@ -96,11 +89,6 @@ export class LocalClaims {
         this.isPlugged({ network: network.name, mac });
       if (!isUsed) await this.addresses.release(network, claim);
     }
-  }
-
-  /** A host of 0.4 might take an extra address for the target of a forward. */
-  get #isMixed(): boolean {
-    return olderHosts(this.o, EXTRA_ADDRESSES).length > 0;
   }
 
   /** Records the NIC of a VM's forwards, before another one can get a lower address. */

@@ -22,13 +22,7 @@ export const NETWORKS: ObjectKind<Network | undefined> = {
   isPolled: true,
 };
 
-/** The capability for deny rules, named peers, a network's group, routed subnets and forwards. */
-export const FIREWALL_POLICIES = "firewall_policies";
-
-/** The capability for a NIC's extra addresses, NAT addresses, and a forward's list of ports and its NIC. */
-export const EXTRA_ADDRESSES = "extra_addresses";
-
-/** The name of an empty group that 0.3 cannot read. See Groups.keepOutOlderHosts. */
+/** The name of an empty group that 0.4 to 0.7 store beside the real ones. It means nothing. */
 export const UPGRADE_MARKER = "_upgrade-needed";
 
 const StoredGroupSchema = FirewallSchema.extend({
@@ -37,7 +31,7 @@ const StoredGroupSchema = FirewallSchema.extend({
     GROUP_NAME_RULE,
   ),
   all_rules: FirewallSchema.shape.rules.optional().describe(
-    "What is allowed, if `rules` has only the part that is safe for hosts of 0.3",
+    "What is allowed, if a release up to 0.7 has stored only a part of that in `rules`",
   ),
 });
 export type StoredGroup = z.DataOf<typeof StoredGroupSchema>;

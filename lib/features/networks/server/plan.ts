@@ -70,6 +70,7 @@ export const PlanSchema = z.object({
   peers: z.record(z.string(), z.array(Cidr)).optional(),
   /** The addresses of VMs whose tags are unknown for now. They stay with the peers that they were in. */
   undecided: z.array(Address).optional(),
+  /** Only a plan that 0.3 has stored lacks them. */
   forwards: z.array(PlannedForwardSchema).optional(),
   /**
    * The agent adds the forwards of earlier plans, oldest first, to recognise their connections. A recent one
@@ -79,20 +80,15 @@ export const PlanSchema = z.object({
 });
 export type Plan = DataOf<typeof PlanSchema>;
 
-/** Whether a virtxd of 0.3 has made it. Later ones always list their forwards. */
-export function isPlanOfOlderDaemon({ forwards }: Plan): boolean {
-  return forwards === undefined;
-}
-
 /** What is wrong with each network that does not work, by its name. */
 export type NetworkProblems = Readonly<Record<string, string>>;
 
-/** The header with the {@link AgentNotes} in each answer to a plan. An agent of 0.3 sends none. */
+/** The header with the {@link AgentNotes} in each answer to a plan. */
 export const NOTES_HEADER = "virtxd-notes";
 
 export interface AgentNotes {
-  /** Why open connections do not follow the plan, or empty. An agent of 0.4 leaves it out. */
-  readonly staleConnections?: string;
+  /** Why open connections do not follow the plan, or empty. */
+  readonly staleConnections: string;
   /** The nftables tables of a host firewall that drops our traffic. */
   readonly blockers: readonly string[];
   /** Whether they also see bridged packets, through br_netfilter. */

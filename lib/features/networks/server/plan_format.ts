@@ -1,43 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/**
- * A plan as the agent receives and stores it. An agent of 0.3 may read either, and ignores fields that it
- * does not know. So the fields that it knows never allow more than the whole plan does.
- */
-import { isLegacyRule, legacyRules } from "../model/legacy_rules.ts";
-import { allRules } from "../model/rules.ts";
+/** A plan as the agent receives and stores it. */
 import { type Plan, PlanSchema } from "./plan.ts";
 
-/** Whether an agent of 0.3 would enforce all of it. */
-export function isLegacyPlan({ groups, networks }: Plan): boolean {
-  return groups.flatMap(allRules).every(isLegacyRule) &&
-    networks.every(({ published }) => !published?.length);
-}
-
-/** Whether it has addresses that an agent of 0.4 ignores. */
-export function hasExtraAddresses({ ports, networks }: Plan): boolean {
-  return ports.some((port) => port.extraIndexes) || networks.some((one) => one.nat_addresses?.length);
-}
-
-export function encodePlan(plan: Plan): string {
-  if (isLegacyPlan(plan)) return JSON.stringify(plan);
-  // One group can deny what another allows, so each combination becomes a group.
-  const merged = new Map<string, Plan["groups"][number]>();
-  const ports = plan.ports.map((port) => {
-    const own = plan.groups.filter(({ name }) => port.groups.includes(name));
-    if (own.length < port.groups.length) return { ...port, groups: ["unknown"] };
-    if (own.length === 0) return port;
-    const create = (): Plan["groups"][number] => ({ name: `merged-${merged.size}`, rules: legacyRules(own) });
-    return { ...port, groups: [merged.getOrInsertComputed(port.groups.join(), create).name] };
-  });
-  const exact = { groups: plan.groups, ports: plan.ports };
-  return JSON.stringify({ ...plan, groups: [...merged.values()], ports, exact });
+/**
+ * An agent runs until it is restarted, whatever is installed. One that would ignore deny rules does not look
+ * into `exact`, so it refuses the plan and keeps its last rules.
+ */
+export function encodePlan({ groups, ports, ...rest }: Plan): string {
+  return JSON.stringify({ ...rest, exact: { groups, ports } });
 }
 
 /** Validates successive plans. A network that has not changed is neither checked again nor a new object. */
 export class PlanDecoder {
   #networks = new Map<string, Plan["networks"][number]>();
 
-  /** @throws ZodError, SyntaxError */
+  /**
+   * Plans stored up to 0.7 have `groups` and `ports` at the top, which count if there is no `exact`.
+   * @throws ZodError, SyntaxError
+   */
   decode(text: string): Plan {
     const { exact, networks, ...rest } = JSON.parse(text);
     const plan = PlanSchema.parse({ ...rest, ...exact, networks: Array.isArray(networks) ? [] : networks });

@@ -2,10 +2,9 @@
 import * as z from "zod";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { type MessageLike, msg, safe } from "../../../model/message.ts";
+import { msg, safe } from "../../../model/message.ts";
 import type { NetworkStep } from "../schema/networks.ts";
 import type { HostNetworksOptions } from "./options.ts";
-import { requireUpgraded } from "./older_hosts.ts";
 
 /** Has hosts take a step, by default all. Both results are by host UUID. */
 export type AskHosts = <T>(step: NetworkStep, schema: z.ZodType<T>, hosts?: readonly string[]) => Promise<
@@ -55,31 +54,6 @@ export class Rollout {
   ): Promise<readonly (readonly [string, string])[]> {
     const { answers } = await this.ask({ step: "sync", network }, SyncedSchema, hosts);
     return [...answers].flatMap(([host, { blocked }]) => blocked ? [[host, blocked] as const] : []);
-  }
-
-  requireUpgraded(what: MessageLike, capability?: string): void {
-    requireUpgraded(this.o, what, capability);
-  }
-
-  /**
-   * Writes a network or group, and keeps hosts of 0.3 from running VMs for as long as any needs that.
-   * @param isNeeded whether this one does
-   */
-  async guarded(isNeeded: boolean, { isDryRun }: Mode, write: () => Promise<unknown>): Promise<void> {
-    if (isDryRun) return void await write();
-    const { networks, firewalls } = this.o;
-    const skip = (): undefined => undefined;
-    if (isNeeded) await firewalls.keepOutOlderHosts(true);
-    try {
-      await write();
-    } finally {
-      // Another host may add or remove a reason at the same time, so look again after each change.
-      for (let isChanged = true; isChanged;) {
-        const hasReason = (await networks.all(skip)).values().some(({ firewall }) => firewall) ||
-          (await firewalls.all(skip)).values().some(({ deny }) => deny?.length);
-        isChanged = await firewalls.keepOutOlderHosts(hasReason);
-      }
-    }
   }
 
   nameOf(host: string): string {

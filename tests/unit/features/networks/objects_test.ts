@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { parseRule } from "../../../../lib/features/networks/cli/firewall_rules.ts";
+import { ruleset } from "../../../../lib/features/networks/server/agent/ruleset.ts";
+import { EMPTY_PLAN } from "../../../../lib/features/networks/server/plan.ts";
 import { Groups } from "../../../../lib/features/networks/server/groups.ts";
 import type { NetworkObjects } from "../../../../lib/features/networks/server/options.ts";
 import { readNeededObjects } from "../../../../lib/features/networks/server/needed_objects.ts";
@@ -57,15 +60,32 @@ Deno.test("a start reads its VM's groups and sets, and none that it does not use
   assert.equal(await start(), alone);
 });
 
-Deno.test("no object outgrows what older hosts read, in a dry run either", async () => {
+Deno.test("groups that earlier releases have stored are read whole, and written plainly", async () => {
   await using dir = await TempDir.create();
-  const older = ["virt2"];
-  const { sets } = objectsIn({ tree: localTree(dir.path), olderHosts: () => older });
-  const set = { name: "big", addresses: Array.from({ length: 4_000 }, (_, at) => `2001:db8::${at}`) };
-  for (const isDryRun of [true, false]) {
-    await assert.rejects(sets.change("big", () => set, { isDryRun }), /until you upgrade virt2/);
-  }
-  older.pop();
-  await sets.change("big", () => set);
-  assert.deepEqual(await objectsIn({ tree: localTree(dir.path) }).sets.of("big"), set);
+  const { firewalls } = objectsIn({ tree: localTree(dir.path) });
+  const ssh = parseRule("in", "tcp:22");
+  const web = parseRule("in", "tcp:80");
+  const mail = parseRule("in", "tcp:25");
+  const toOffice = parseRule("out", "any@set:office");
+  const nothingOut = parseRule("out", "icmp@0.0.0.0/32");
+  const all_rules = [ssh, web, toOffice];
+  const store = (name: string, fields: object) =>
+    firewalls.stored.change(name, () => ({ name, tags: [], rules: [], ...fields }));
+  await store("_upgrade-needed", { rules: [] });
+  await store("kept", { rules: [ssh, web, nothingOut], all_rules });
+  await store("edited", { rules: [web, nothingOut, mail], all_rules });
+
+  const read = Array.from(await firewalls.all(), ([name, { rules }]) => [name, rules]);
+  assert.deepEqual(Object.fromEntries(read), { kept: all_rules, edited: [web, toOffice, mail] });
+  assert.equal(await firewalls.find("_upgrade-needed"), undefined);
+
+  await firewalls.change("kept", (now) => now && { ...now, rules: [toOffice] });
+  const { stored } = await objectsIn({ tree: localTree(dir.path) }).firewalls.find("kept") ?? {};
+  assert.deepEqual(stored, { name: "kept", tags: [], rules: [toOffice] });
+});
+
+Deno.test("the table that a stopping agent has left goes, unless the plan may allow more", () => {
+  const deletion = /^delete table bridge virtxd-downgrade$/m;
+  assert.match(ruleset(EMPTY_PLAN, [], undefined, false), deletion);
+  assert.doesNotMatch(ruleset({ ...EMPTY_PLAN, forwards: undefined }, [], undefined, false), deletion);
 });

@@ -3,7 +3,7 @@
 import { dirname } from "node:path/posix";
 import * as z from "zod";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
-import { msg, safe } from "../../../../model/message.ts";
+import { msg } from "../../../../model/message.ts";
 import { bridgeOf } from "../../../../model/network.ts";
 import { NotifySocket } from "../../../../posix/notify_socket.ts";
 import { replacePrivateFile } from "../../../../posix/private_file.ts";
@@ -12,18 +12,11 @@ import { unlessMissing } from "../../../../posix/unless_missing.ts";
 import { KeyedMutex } from "../../../../std/mutex.ts";
 import { regularly } from "../../../../std/regularly.ts";
 import { type NetworkStep, NetworkStepSchema } from "../../schema/networks.ts";
-import { AGENT_SERVICE, agentPaths } from "../../../../model/network_agent.ts";
+import { agentPaths } from "../../../../model/network_agent.ts";
 import { addressesOf, linkNamed } from "../facts.ts";
-import {
-  type Enforced,
-  isPlanOfOlderDaemon,
-  type NetworkProblems,
-  NOTES_HEADER,
-  type Plan,
-} from "../plan.ts";
+import { type Enforced, type NetworkProblems, NOTES_HEADER, type Plan } from "../plan.ts";
 import { DataPlane } from "./data_plane.ts";
 import { Probe } from "./probe.ts";
-import { tapsAtRisk } from "./rules/downgrade.ts";
 import { PacketLog } from "./packet_log.ts";
 import { encodePlan, PlanDecoder } from "../plan_format.ts";
 import { peersOf } from "../../model/rules.ts";
@@ -137,13 +130,6 @@ class Agent {
   }
 
   async #apply(plan: Plan, text: string, isRepair: boolean): Promise<NetworkProblems> {
-    if (isPlanOfOlderDaemon(plan) && tapsAtRisk(this.plane.plan).length > 0) {
-      const why = msg`this version of virtxd would remove firewall rules, so the last ones stay in force`;
-      throw new VirtxError(
-        "conflict",
-        msg`${why}; upgrade it, or run systemctl restart ${safe(AGENT_SERVICE)}`,
-      );
-    }
     if (this.#last?.text !== text) this.#last = undefined;
     try {
       const problems = await this.plane.apply(plan, isRepair);

@@ -112,7 +112,6 @@ export class DataPlane implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.tables.prepareForDowngrade(this.plan).catch((error) => this.log(errorMessage(error)));
     for (const server of this.#servers.values()) await server.remove();
     this.tables[Symbol.dispose]();
     this.devices[Symbol.dispose]();

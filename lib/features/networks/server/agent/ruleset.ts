@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { isPlanOfOlderDaemon, type Plan } from "../plan.ts";
-import { DOWNGRADE_TABLE } from "./rules/downgrade.ts";
+import type { Plan } from "../plan.ts";
 import { guestChains } from "./rules/guests.ts";
 import { hostChains } from "./rules/host.ts";
 import { relayRules } from "./rules/relay.ts";
 import { block, type Tracking } from "./rules/syntax.ts";
 
 export const TABLES = ["bridge virtxd", "inet virtxd"] as const;
+/** A copy of some filters, which an agent of 0.4 to 0.7 leaves when it stops. */
+const LEFTOVER_TABLE = "bridge virtxd-downgrade";
 
 /**
  * The input for `nft -f` that replaces both tables in one transaction.
@@ -21,7 +22,8 @@ export function ruleset(
   closesStrays: boolean,
   addresses: readonly string[] = [],
 ): string {
-  const replaced = isPlanOfOlderDaemon(plan) ? TABLES : [...TABLES, DOWNGRADE_TABLE];
+  // A plan that 0.3 has stored may allow more than that copy.
+  const replaced = plan.forwards ? [...TABLES, LEFTOVER_TABLE] : TABLES;
   const lines = replaced.flatMap((table) => [`table ${table}`, `delete table ${table}`]);
   if (plan.networks.length > 0) {
     const relay = relayRules(plan, tracking);

@@ -6,7 +6,6 @@ import { blockingTables } from "../host_firewall.ts";
 import { attribute, Netlink } from "../kernel/netlink.ts";
 import type { AgentNotes, Plan } from "../plan.ts";
 import { output, TOOLS } from "../tools.ts";
-import { downgradeRuleset } from "./rules/downgrade.ts";
 import { strayRule } from "./rules/guests.ts";
 import type { Tracking } from "./rules/syntax.ts";
 import { ruleset, TABLES } from "./ruleset.ts";
@@ -27,7 +26,7 @@ export class Tables implements Disposable {
   /** How often the rules were loaded, and how often because of drift. */
   loads = 0;
   repairs = 0;
-  hostFirewall: Omit<AgentNotes, "repaired"> = { blockers: [], blocksBridges: false };
+  hostFirewall: Omit<AgentNotes, "repaired" | "staleConnections"> = { blockers: [], blocksBridges: false };
   readonly #netlink = new Netlink("netfilter");
   #closesStrays = false;
   #written = "";
@@ -71,12 +70,6 @@ export class Tables implements Disposable {
     }
     if (isTouched || isFirst || generation !== before + 1) await this.#findHostFirewall(hasTables);
     this.#verified = generation;
-  }
-
-  /** Leaves behind what an agent of 0.3 would not enforce, see rules/downgrade.ts. @throws VirtxError */
-  async prepareForDowngrade(plan: Plan): Promise<void> {
-    const text = this.tracking && downgradeRuleset(plan, this.tracking);
-    if (text) await this.#submit(text);
   }
 
   /** Packets by counter name, across changes of the rules. @throws VirtxError conflict */
