@@ -169,7 +169,11 @@ Deno.test("the CLI and the web UI load no server code", async () => {
 });
 
 Deno.test("no files import each other in a circle", async () => {
-  const imports = [...await importsOfLib(), ...await importsBelow("scripts/", true)];
+  const imports = [
+    ...await importsOfLib(),
+    ...await importsBelow("scripts/", true),
+    ...await importsBelow("tests/", false),
+  ];
   const found = nodesInCircles(imports.map(({ file, target }) => [file, target]));
   assert.deepEqual(found, []);
 });
