@@ -17,8 +17,6 @@ import type { JobRunner } from "./server/runner.ts";
 import { jobAssociations } from "../../scheduler/jobs/associations.ts";
 import { scheduledOperations } from "../../scheduler/jobs/scheduled_operations.ts";
 
-const CAPABILITY = "snapshot_jobs";
-
 export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<StoredJob | undefined> }> = {
   objectKinds: [{ id: "SnapshotJobObject", kind: SNAPSHOT_JOBS }],
 
@@ -43,7 +41,7 @@ export const snapshotJobsFeature: ServerFeature<{ readonly jobs: ClusterObjects<
   associations: ({ kinds, hostUuid }) => [jobAssociations("snapshot-job", kinds.of(SNAPSHOT_JOBS), hostUuid)],
 
   addRoutes({ endpoints, inventory, clock, peerOf }, { jobs }) {
-    const runsJobs = (host: string): boolean => peerOf(host)?.capabilities.has(CAPABILITY) ?? true;
+    const runsJobs = (host: string): boolean => !peerOf(host)?.prototype;
     addSnapshotJobOperations(endpoints, { jobs, inventory, clock, runsJobs });
   },
 };
@@ -57,8 +55,7 @@ async function openRunner({ core, context: { clock, log, health } }: FeatureHost
     queue: vms.primitives.queue,
     closing: vms.primitives.work.closing,
     track: scheduledOperations(core),
-    runsJobs: (host) =>
-      host === hostUuid || (cluster.member(host)?.peer.capabilities.has(CAPABILITY) ?? true),
+    runsJobs: (host) => !cluster.member(host)?.peer.prototype,
     isAtRemote(vm) {
       const reservation = vms.primitives.remoteVms.cached.get(vm);
       return reservation !== undefined && !reservation.isReleased;

@@ -15,8 +15,6 @@ import { addTeamOperations } from "./routes/teams.ts";
 import { CLAIM_LISTS } from "./schema/claims.ts";
 import { Teams } from "./server/teams.ts";
 
-const CAPABILITY = "teams";
-
 export const teamsFeature: ServerFeature<() => Teams> = {
   open({ core, context: { clock, log }, api, apiPorts }) {
     const lists = once(() => core.kinds.of(CLAIM_LISTS));
@@ -33,5 +31,5 @@ export const teamsFeature: ServerFeature<() => Teams> = {
     );
   },
 
-  addRoutes: (api, teams) => addTeamOperations(api, teams, CAPABILITY),
+  addRoutes: addTeamOperations,
 };

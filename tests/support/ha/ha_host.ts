@@ -70,8 +70,8 @@ export class HaHost implements AsyncDisposable {
         name: "other",
         address: "",
         port: 0,
-        prototype: false,
-        capabilities: new Set(this.otherRestarts ? ["ha", "ha_tpm"] : []),
+        prototype: !this.otherRestarts,
+        capabilities: new Set<string>(),
       },
       cstate: this.otherLease === "live" ? HostState.active : HostState.failed,
     });

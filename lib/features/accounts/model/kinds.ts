@@ -1,10 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The capabilities, and the kinds of object in the access list for guardedEdit. */
+/** The kinds of object in the access list for guardedEdit. */
 import { holderWidenings } from "../../../model/access/widening.ts";
 import type { LoginPolicyOptions, UserAccount } from "../../../model/api.gen.ts";
 import { type Effect, widening } from "../../../model/effect.ts";
 
-export const CAPABILITY = "accounts";
 /** It obeys disabled accounts, resets of only the password, and the stricter rules for logins. */
 export const CONTROLS_CAPABILITY = "account_controls";
 export const USERS = { name: "users", called: "the user", widenings: userWidenings } as const;

@@ -13,7 +13,7 @@ interface StoredPolicy {
 
 export const RULES_OFF = { reauthentication: false, strict_codes: false, sso_second_factor: [] } as const;
 
-/** What If-Match and the audit log see. It leaves out the rules that are off, as older hosts do. */
+/** What If-Match and the audit log see. It leaves out the rules that are off. */
 export function policyIn(
   { requiresSecondFactor, loginRules }: StoredPolicy = {},
 ): Omit<LoginPolicy, "accounts"> {

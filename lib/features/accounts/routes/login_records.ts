@@ -3,7 +3,6 @@
 import { askHosts } from "../../../api/pipeline/ask_hosts.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondJson } from "../../../http/respond.ts";
-import { CONTROLS_CAPABILITY } from "../model/kinds.ts";
 import { LoginRecord } from "../server/login_record.ts";
 import type { AccountService } from "./service.ts";
 
@@ -36,7 +35,7 @@ export async function exchangeRecord(
   record: LoginRecord,
 ): Promise<readonly LoginRecord[]> {
   const others = [...inventory.hosts()]
-    .filter(({ uuid }) => uuid !== hostUuid && peerOf(uuid)?.capabilities.has(CONTROLS_CAPABILITY));
+    .filter(({ uuid }) => uuid !== hostUuid && peerOf(uuid)?.prototype === false);
   const answers: unknown[] = [];
   await askHosts(others, {
     forwarder,

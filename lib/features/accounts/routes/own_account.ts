@@ -17,14 +17,7 @@ import {
 } from "../schema/accounts.ts";
 import type { Account } from "../server/account.ts";
 import type { Accounts } from "../server/accounts.ts";
-import {
-  type AccountService,
-  callerOf,
-  CHANGE_FAILURES,
-  EXAMPLE_FACTORS,
-  EXAMPLE_SEED,
-  upgradedSigner,
-} from "./service.ts";
+import { type AccountService, callerOf, CHANGE_FAILURES, EXAMPLE_FACTORS, EXAMPLE_SEED } from "./service.ts";
 
 const SIGN_OUT_TIMEOUT_MS = 3_000;
 
@@ -111,7 +104,7 @@ export function addOwnAccountOperations(api: RouteContext, service: AccountServi
       example: { ...EXAMPLE_FACTORS, seed: EXAMPLE_SEED, new_passcode: "654321" },
     },
     answers: { 204: { description: "It is replaced" } },
-    at: () => upgradedSigner(api, "replace the authenticator app"),
+    at: api.signer,
   }, async ({ body, exchange }) => {
     const { factors, account } = await open(exchange);
     const next = { seed: body.seed, passcode: body.new_passcode };
@@ -127,7 +120,7 @@ export function addOwnAccountOperations(api: RouteContext, service: AccountServi
     summary: "Replace all recovery codes of the sender",
     body: { schema: FactorsSchema, example: EXAMPLE_FACTORS },
     answers: { 200: { description: "The new codes", schema: RecoveryCodesSchema } },
-    at: () => upgradedSigner(api, "renew the recovery codes"),
+    at: api.signer,
   }, async ({ body, exchange }) => {
     const { factors, account } = await open(exchange);
     const codes = await factors.renewRecoveryCodes(account, body, callerOf(exchange));

@@ -1,10 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type Exchange, hostHeader } from "../../../api/pipeline/exchange.ts";
-import type { RouteContext } from "../../../api/route_context.ts";
-import { requireOnAllHosts } from "../../../api/upgraded_hosts.ts";
 import { HEADERS } from "../../../http/headers.ts";
 import type { LoginPolicy } from "../../../model/api.gen.ts";
-import { CONTROLS_CAPABILITY } from "../model/kinds.ts";
 import type { Accounts } from "../server/accounts.ts";
 import type { Caller } from "../server/factors.ts";
 
@@ -21,16 +18,6 @@ export interface AccountService {
 export const CHANGE_FAILURES = ["conflict", "unimplemented", "storage", "unavailable", "timeout"] as const;
 export const EXAMPLE_FACTORS = { password: "correct horse battery", passcode: "123456" } as const;
 export const EXAMPLE_SEED = "JBSWY3DPEHPK3PXPJBSWY3DPEHPK3PXP";
-
-/**
- * The CA holder for a change that an older host would not know, or not obey.
- * @param what undefined if this request has nothing new
- * @throws VirtxError conflict until all hosts are upgraded
- */
-export function upgradedSigner(api: RouteContext, what: string | undefined): string | undefined {
-  if (what) requireOnAllHosts(api, CONTROLS_CAPABILITY, what);
-  return api.signer();
-}
 
 export function callerOf(exchange: Exchange): Caller {
   const { connection, request } = exchange;

@@ -5,7 +5,6 @@ import { updatedGrant } from "../../../api/routes/cluster/tokens.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { byName } from "../../../std/by_name.ts";
-import { given } from "../../../std/given.ts";
 import { LOGIN_POLICY, settingsOf, USERS } from "../model/kinds.ts";
 import { credentialsText } from "../model/left_behind.ts";
 import {
@@ -20,7 +19,7 @@ import {
   UserUpdateOptionsSchema,
 } from "../schema/accounts.ts";
 import type { Invited, Users } from "../server/users.ts";
-import { type AccountService, CHANGE_FAILURES, upgradedSigner } from "./service.ts";
+import { type AccountService, CHANGE_FAILURES } from "./service.ts";
 
 /** Operations with which administrators manage accounts. */
 export function addUserOperations(api: RouteContext, service: AccountService): void {
@@ -28,8 +27,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
   const users = async (): Promise<Users> => (await service.accounts()).users;
   const change = { tag: "Tokens", at: signer, catchUp, kind: USERS } as const;
   const ofUser = { ...change, path: "/users/{name}", failures: [...CHANGE_FAILURES, "not_found"] } as const;
-  const signerFor = ({ body }: { readonly body: { readonly disabled?: boolean | undefined } }) =>
-    upgradedSigner(api, body.disabled ? "disable a user" : undefined);
   const invitation = async (status: number, { account, code }: Invited): Promise<Response> =>
     respondJson(status, {
       ...await (await users()).describe(account),
@@ -47,7 +44,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     description: "Accounts and tokens share one set of names. The invitation works once, within three days.",
     body: { schema: UserInviteOptionsSchema, example: { name: "ada", role: "admin" } },
     answers: { 201: { description: "The account and its invitation", schema: InvitedUserSchema } },
-    at: signerFor,
     target: ({ body }) => body.name,
     failures: CHANGE_FAILURES,
   }, async ({ body }, mode, by) => {
@@ -105,7 +101,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     summary: "Change the role, scope or quotas of an account",
     description: "Omitted fields stay. Its sessions get the change within 5 s, and their consoles close.",
     body: { schema: UserUpdateOptionsSchema, example: { role: "operator" } },
-    at: signerFor,
     target: ({ name }) => name,
   }, async ({ name, body }, mode) => {
     const all = await users();
@@ -125,7 +120,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     path: "/users/{name}/disable",
     summary: "Keep the person of an account from logging in",
     description: "Within 5 s, its sessions and consoles end at all hosts. It keeps its settings and factors.",
-    at: () => upgradedSigner(api, "disable a user"),
     target: ({ name }) => name,
   }, async ({ name }, mode) => await (await users()).update(name, () => ({ disabled: true }), mode));
 
@@ -135,7 +129,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     method: "post",
     path: "/users/{name}/enable",
     summary: "Let the person of a disabled account log in again",
-    at: () => upgradedSigner(api, "enable a user"),
     target: ({ name }) => name,
   }, async ({ name }, mode) => await (await users()).update(name, () => ({ disabled: false }), mode));
 
@@ -149,7 +142,7 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     tag: "Tokens",
     description: "Within 5 s, no host accepts their tokens, and their consoles close.",
     answers: { 204: { description: "They have ended" } },
-    at: () => upgradedSigner(api, "end the sessions of users"),
+    at: signer,
     catchUp,
   } as const;
   endpoints.add({
@@ -178,7 +171,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     summary: "End the password, second factor and sessions of an account, and invite its person again",
     answers: { 200: { description: "The account and its invitation", schema: InvitedUserSchema } },
     query: UserResetQuery,
-    at: ({ query }) => upgradedSigner(api, query.keep_second_factor && "reset only the password"),
     target: ({ name }) => name,
   }, async ({ name, query }, mode, by) => {
     const keepsSecondFactor = query.keep_second_factor === "true";
@@ -193,7 +185,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     description: "Within 5 s, its sessions and consoles end at all hosts. " +
       "A warning names the tokens and invitations that stay valid.",
     query: UserDeleteQuery,
-    at: ({ query }) => upgradedSigner(api, query.revoke && "revoke what a user has made"),
     target: ({ name }) => name,
   }, async ({ name, query, exchange }, mode) => {
     const revokes = query.revoke === "true";
@@ -211,8 +202,6 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     summary: "Change the rules for logins",
     description: "Omitted rules stay. Sessions that break a new rule end within 5 s.",
     body: { schema: LoginPolicyOptionsSchema, example: { second_factor: true } },
-    at: ({ body: { second_factor: _secondFactor, ...rules } }) =>
-      upgradedSigner(api, Object.keys(given(rules)).length > 0 ? "change this rule for logins" : undefined),
     failures: CHANGE_FAILURES,
   }, async ({ body }, mode) => await (await users()).setPolicy(body, mode));
 }

@@ -4,7 +4,6 @@ import type { AccessControl } from "../../../access/access_control.ts";
 import type { FeatureHost } from "../../../daemon/feature.ts";
 import type { CurrentCredentials } from "../../../pki/current_credentials.ts";
 import type { ClusterSecrets } from "../../../secrets/cluster_secrets.ts";
-import { CAPABILITY } from "../model/kinds.ts";
 import { FactorCheck } from "./factors.ts";
 import { LOGINS } from "./login_record.ts";
 import { LoginRecords, type LoginRecordsOptions } from "./login_records.ts";
@@ -36,7 +35,7 @@ export function openAccounts(
   { access, secrets, credentials }: SecuredCore,
   exchange: LoginRecordsOptions["exchange"],
 ): Accounts {
-  const { hostUuid, inventory, cluster } = core;
+  const { hostUuid, inventory } = core;
   const records = new LoginRecords({
     objects: core.kinds.of(LOGINS),
     file: directories.stateFile(hostUuid, "logins.json"),
@@ -44,17 +43,13 @@ export function openAccounts(
     exchange,
     log,
   });
-  const olderHosts = (): readonly string[] =>
-    [...inventory.hosts()]
-      .filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(CAPABILITY) === false)
-      .map(({ def }) => def.name);
   const tokens = new SessionTokens({ access, credentials, clock });
   const throttle = new LoginThrottle(clock, health);
   const clusterUuid = credentials.current.cluster;
   const hostNames = (): readonly string[] => Array.from(inventory.hosts(), ({ def }) => def.name);
   const check = new FactorCheck({ access, secrets, records, throttle, hostUuid, hostNames, clock });
   const common = { access, writer: secrets.writer, records, clock };
-  const users = new Users({ ...common, olderHosts });
+  const users = new Users(common);
   const wrongCodes = new WrongCodeWatch(records, health);
   return {
     users,

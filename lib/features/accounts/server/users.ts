@@ -11,7 +11,6 @@ import { VirtxError } from "../../../model/error.ts";
 import { allWarnings, type MessageLike, msg } from "../../../model/message.ts";
 import type { SecretWriter } from "../../../secrets/secret_writer.ts";
 import type { Clock } from "../../../std/clock.ts";
-import { listed } from "../../../std/listed.ts";
 import { settingsOf, USERS } from "../model/kinds.ts";
 import {
   type Account,
@@ -42,8 +41,6 @@ export interface UsersOptions {
   readonly access: Pick<AccessControl, "list" | "addAccount">;
   readonly writer: Pick<SecretWriter, "changeAccount">;
   readonly records: Pick<LoginRecords, "lastKnown" | "delete">;
-  /** The names of the hosts that know no accounts. */
-  readonly olderHosts: () => readonly string[];
   readonly clock: Clock;
 }
 
@@ -117,7 +114,6 @@ export class Users {
     { disabled, ...request }: Omit<TokenRequest, "expires"> & Status,
     mode: Mode,
   ): Promise<Invited> {
-    this.#requireUpgrade(`create user "${request.name}"`);
     const { id, text: code, hash } = newToken();
     const state = this.#invited(hash, request.by, disabled);
     const token = await this.#o.access.addAccount(id, { ...request, expires: NEVER }, state, mode);
@@ -205,19 +201,12 @@ export class Users {
 
   /** See {@link changePolicy}. */
   async setPolicy(changes: LoginPolicyOptions, mode: Mode): Promise<MessageLike | undefined> {
-    if (changes.second_factor) this.#requireUpgrade("require a second factor");
     return await changePolicy(this.#o.access.list, changes, mode);
   }
 
   #invited(hash: string, invitedBy: string, disabled: boolean | undefined): AccountState {
     const invitation = { hash, expires: this.#o.clock() + INVITATION_MS };
     return { ...newEpoch(), invitation, invitedBy, ...disabled && { disabled } };
-  }
-
-  /** An older host would refuse the logins, and as a CA holder erase the accounts. */
-  #requireUpgrade(what: string): void {
-    const older = this.#o.olderHosts();
-    if (older.length > 0) throw new VirtxError("conflict", `Cannot ${what}: upgrade ${listed(older)} first`);
   }
 }
 

@@ -3,18 +3,12 @@ import type { RouteContext } from "../../../api/route_context.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { addWarning } from "../../../http/warning.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
-import { HostState } from "../../../model/enums.ts";
-import { VirtxError } from "../../../model/error.ts";
 import { poolNameProblem } from "../../../model/storage/pool.ts";
-import { listed } from "../../../std/listed.ts";
 import { text, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { directoryProblem, LIBVIRT_IMAGES } from "../model/directory.ts";
 import { allWarnings } from "../../../model/message.ts";
 import type { Directories, DirectoryChange } from "../server/directories.ts";
-
-/** Hosts without it cannot follow a backup chain across a change of a disk's path. */
-const CAPABILITY = "adoption";
 
 function checkedText(
   description: string,
@@ -38,7 +32,7 @@ const DirectoryAdoption = Named.extend({
 }).openapi("DirectoryAdoption");
 
 export function addDirectoryOperations(
-  { endpoints, inventory, hostUuid, peerOf }: RouteContext,
+  { endpoints }: RouteContext,
   load: () => Promise<Directories>,
 ): void {
   const common = {
@@ -61,18 +55,8 @@ export function addDirectoryOperations(
   } as const;
   const respond = ({ warnings, ...directory }: DirectoryChange): Response =>
     addWarning(respondJson(200, directory), allWarnings(warnings));
-  const adopt = async (...args: Parameters<Directories["adopt"]>): Promise<Response> => {
-    const older = [...inventory.hosts()].filter(({ uuid, cstate }) =>
-      uuid !== hostUuid && cstate !== HostState.left && peerOf(uuid)?.capabilities.has(CAPABILITY) === false
-    );
-    if (older.length > 0) {
-      throw new VirtxError(
-        "conflict",
-        `Cannot adopt ${args[0]}: first upgrade ${listed(older.map(({ def }) => def.name))}`,
-      );
-    }
-    return respond(await (await load()).adopt(...args));
-  };
+  const adopt = async (...args: Parameters<Directories["adopt"]>): Promise<Response> =>
+    respond(await (await load()).adopt(...args));
 
   endpoints.add({
     ...common,

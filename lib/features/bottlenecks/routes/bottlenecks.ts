@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { upgradedHostOf } from "../../../api/upgraded_hosts.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { int32, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
@@ -7,8 +6,6 @@ import { MessageFieldsSchema } from "../../../wire/message_fields.ts";
 import * as z from "../../../wire/zod.ts";
 import { BOTTLENECK_KINDS } from "../server/findings.ts";
 import type { Bottlenecks } from "../server/service.ts";
-
-const CAPABILITY = "bottlenecks";
 
 const CPU_WAIT = "The percentage of the time in which its worst vCPU was ready, but had no host CPU";
 
@@ -81,7 +78,7 @@ export function addBottleneckOperations(api: RouteContext, service: Bottlenecks)
     description: "From the host's latest samples: CPU wait, limits that are reached, slow storage, and " +
       "memory pressure in the host or the guest. The guest itself reports its memory.",
     answers: { 200: { description: "What was measured", schema: VmBottlenecksSchema } },
-    at: ({ uuid }) => upgradedHostOf(api, uuid, CAPABILITY, "diagnose the VM"),
+    at: ({ uuid }) => api.inventory.vm(uuid)?.host,
     failures: ["not_found", "unimplemented", "unavailable", "unreachable", "timeout"],
   }, async ({ uuid }) => respondJson(200, await service.diagnose(uuid, performance.now())));
 }

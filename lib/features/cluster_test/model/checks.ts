@@ -3,9 +3,6 @@ import type { ClusterTestCheck } from "../../../model/api.gen.ts";
 import type { VirtxError } from "../../../model/error.ts";
 import { type MessageLike, msg } from "../../../model/message.ts";
 
-/** The jobs of such a host leave test VMs alone. */
-export const TEST_CAPABILITY = "cluster_test";
-
 export const DEFAULT_PARALLEL = 4;
 export const PARALLEL_MAX = 64;
 

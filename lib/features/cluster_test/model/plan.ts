@@ -5,7 +5,6 @@ import { architectureNamed } from "../../../model/architecture.ts";
 import { HostState } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { SHARED_ROOT } from "../../../model/paths.ts";
-import { TEST_CAPABILITY } from "./checks.ts";
 
 export interface TestHost {
   readonly uuid: string;
@@ -89,11 +88,11 @@ function obstacleOf(host: HostListItem["fields"], isDrained: boolean): TestHost[
       remedy: `Run virtxd doctor on ${host.name}`,
     };
   }
-  if (!host.capabilities?.includes(TEST_CAPABILITY)) {
+  if (host.runs === "prototype") {
     return {
       result: "failed",
-      detail: "its virtxd is too old for this test",
-      remedy: `Upgrade ${host.name}`,
+      detail: "it runs openSUSE/virtx",
+      remedy: `Install virtxd on ${host.name}`,
     };
   }
   if (architectureNamed(host.cpuarch.arch) === undefined) {

@@ -23,7 +23,7 @@ export async function fenceProblems(self: string, others: readonly Named[]): Pro
   });
   const problems: Problem[] = [];
   const noteFailure = (todo?: string) => (error: unknown) => {
-    if (isNotFound(error)) return; // an earlier version, or the device was just removed
+    if (isNotFound(error)) return; // the device was just removed
     if (!(error instanceof VirtxError)) throw error;
     problems.push({ what: error.message, ...(todo !== undefined && { todo }) });
   };

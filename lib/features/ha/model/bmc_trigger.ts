@@ -20,7 +20,7 @@ export function overdueAfterMs({ ioTimeoutS }: Pick<HostLease, "ioTimeoutS">): n
   return 2_000 * ioTimeoutS + 3_000;
 }
 
-/** False if sanlock has gone on without the heartbeat: virtxd was stopped, or its version writes none. */
+/** False if sanlock has gone on without the heartbeat: virtxd was stopped. */
 export function isCurrent(heartbeat: LeaseHeartbeat | undefined, lease: Renewal): boolean {
   return heartbeat?.generation === lease.generation &&
     Number(lease.stamp - heartbeat.stamp) <= 3 * lease.ioTimeoutS;

@@ -10,7 +10,7 @@ import type { StoredHaRecord } from "../../../registry/ha_records.ts";
 import { declinesLeases, planLeases } from "../../../vm/leases/lease_plan.ts";
 import { HA_POLICIES, toPolicyJson } from "../schema/ha.ts";
 import { unfitness } from "./observe/fitness.ts";
-import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
+import { type HaParts, hostName, vmName, whyNoHa } from "./observe/parts.ts";
 
 /** Obstacles to a migration that a restart does not have: it needs no way between the two hosts. */
 const ONLY_FOR_MIGRATIONS: readonly string[] = ["libvirt", "disk_host"];
@@ -136,7 +136,7 @@ async function withoutTarget(
 ): Promise<readonly string[]> {
   const refusals = (await parts.restarts.targets(uuid, xml)).map(({ host, name, obstacles }) => {
     const hard = obstacles.filter(({ code, soft }) => !soft && !ONLY_FOR_MIGRATIONS.includes(code));
-    return [tooOld(parts, host) ?? [], hard.map(({ message }) => message)].flat().map((why) =>
+    return [whyNoHa(parts, host) ?? [], hard.map(({ message }) => message)].flat().map((why) =>
       `${name}: ${why}`
     );
   });

@@ -3,7 +3,7 @@ import { rulesOf } from "../../../model/placement_rules.ts";
 import { mention, type Message, msg } from "../../../model/message.ts";
 import type { PlacementVm } from "../../../placement/facts.ts";
 import { compareIds, refusalMessage } from "../../../placement/ranking.ts";
-import { type HaParts, hostName, tooOld } from "./observe/parts.ts";
+import { type HaParts, hostName, whyNoHa } from "./observe/parts.ts";
 import { failoverPlacement } from "./observe/placer.ts";
 
 const CAUSE = "capacity for a failover";
@@ -21,7 +21,7 @@ export async function reportFailoverCapacity(parts: HaParts): Promise<void> {
   if (vms.length === 0) return void health.clear(CAUSE);
   const placement = failoverPlacement(parts, await hostSettings.all());
   const unusable = placement.hosts.map(({ uuid }) => uuid).filter((host) =>
-    host === self || tooOld(parts, host)
+    host === self || whyNoHa(parts, host)
   );
   using _lost = placement.close(unusable, UNUSABLE);
   const stranded: string[] = [];

@@ -13,7 +13,7 @@ import { OFF } from "../../../model/cluster/desired_state.ts";
 import { deadAfterS } from "../../../model/lease.ts";
 import type { State } from "../model/decide/types.ts";
 import type { ObservedState } from "./observe/observer.ts";
-import { type HaParts, hostName, tooOld, vmName } from "./observe/parts.ts";
+import { type HaParts, hostName, vmName, whyNoHa } from "./observe/parts.ts";
 import { byName } from "../../../std/by_name.ts";
 import {
   joined,
@@ -136,7 +136,7 @@ export class Report {
         }
         : verdict.next;
       const damage = desired === "running" ? unreadable.get(uuid) : undefined;
-      const outdated = verdict.state === "running" ? tooOld(this.#o, record.host) : undefined;
+      const unwatched = verdict.state === "running" ? whyNoHa(this.#o, record.host) : undefined;
       const shown = damage !== undefined
         ? this.#shown(uuid, name, {
           ...verdict,
@@ -153,7 +153,7 @@ export class Report {
             [
               verdict.why,
               failed ?? [],
-              outdated ? `${outdated}, and does not report if this one has ended` : [],
+              unwatched ? `${unwatched}, and does not report if this one has ended` : [],
               reduced(verdict, policy),
             ].flat(),
             "; ",

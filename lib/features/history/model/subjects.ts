@@ -1,9 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What has a history: the name of its file, and the order of its figures there. */
 
-/** A host that announces it records history. */
-export const HISTORY_CAPABILITY = "history";
-
 export const POOL_FIGURES = ["used", "capacity"] as const;
 export const CLUSTER_FIGURES = ["cpu", "memory", "memorytotal", "running", "vms", "hosts"] as const;
 

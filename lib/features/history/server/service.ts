@@ -9,7 +9,7 @@ import { ceilSize } from "../../../model/sizes.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
 import { forecastOf } from "../model/forecast.ts";
 import type { Series } from "../model/history_file.ts";
-import { CLUSTER_KEY, HISTORY_CAPABILITY } from "../model/subjects.ts";
+import { CLUSTER_KEY } from "../model/subjects.ts";
 import { Recorder } from "./recorder.ts";
 import { clusterSample, type KnownPool, knownPools, usageSamples } from "./sources.ts";
 import { HistoryStore } from "./store.ts";
@@ -49,7 +49,7 @@ export class HistoryService {
     if (uuid === hostUuid) return true;
     const { cstate, conditions = [] } = inventory.host(uuid) ?? {};
     return cstate === HostState.active && conditions.length === 0 &&
-      cluster.member(uuid)?.peer?.capabilities.has(HISTORY_CAPABILITY) === true;
+      cluster.member(uuid)?.peer?.prototype === false;
   }
 
   /**

@@ -10,8 +10,6 @@ import { DEFAULT_LOG_LINES } from "../model/logs.ts";
 import { DaemonLogQuery, HostFactsSchema, LogTailSchema, QemuLogQuery } from "../schema/facts.ts";
 import type { LogFilter } from "../server/logs.ts";
 
-const CAPABILITY = "host_facts";
-
 export interface HostFactsService {
   facts(): Promise<HostFacts>;
   daemonLog(filter: LogFilter): Promise<LogTail>;
@@ -30,19 +28,18 @@ const LOG = {
 export function addHostFactsOperations(api: RouteContext, service: HostFactsService): void {
   const { endpoints, inventory, hostUuid, peerOf } = api;
 
-  const whyTooOld = (uuid: string | undefined): string | undefined => {
+  const whyUnsupported = (uuid: string | undefined): string | undefined => {
     const peer = uuid === undefined || uuid === hostUuid ? undefined : peerOf(uuid);
-    if (peer === undefined || peer.capabilities.has(CAPABILITY)) return undefined;
-    return `host "${peer.name}" needs a newer version of virtxd for this`;
+    return peer?.prototype ? `host "${peer.name}" runs openSUSE/virtx` : undefined;
   };
   const whyNoFacts = (uuid: string): string | undefined => {
     const host = inventory.host(uuid);
     if (host === undefined || uuid === hostUuid) return undefined;
     const isDown = host.cstate !== HostState.active || virtxdAway(host.conditions) !== undefined;
-    return isDown ? `host "${host.def.name}" does not answer` : whyTooOld(uuid);
+    return isDown ? `host "${host.def.name}" does not answer` : whyUnsupported(uuid);
   };
   const logHost = (uuid: string | undefined): string | undefined => {
-    const why = whyTooOld(uuid);
+    const why = whyUnsupported(uuid);
     if (why !== undefined) throw new VirtxError("unimplemented", `Cannot read the log: ${why}`);
     return uuid;
   };

@@ -228,7 +228,7 @@ export class ImportPlans {
       api,
       vms,
       pools: once(async () => poolList(await api.call("GET /storage")).items.filter(isPool)),
-      hasCapability: (host, name) => host === core.hostUuid || peerOf(host)?.capabilities.has(name) === true,
+      canImport: (host) => host === core.hostUuid || peerOf(host)?.prototype === false,
     };
   }
 

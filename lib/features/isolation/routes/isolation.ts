@@ -1,9 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { requireOnAllHosts, upgradedHostOf } from "../../../api/upgraded_hosts.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
 import { respondChanged } from "../../../api/routes/vms/vms.ts";
 import { respondJson } from "../../../http/respond.ts";
-import { ISOLATION_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { Vmdef } from "../../../model/vm.ts";
 import { type ChangeOutcome, type UpdateRequest, withWarning } from "../../../vm/interfaces/use_cases.ts";
@@ -104,14 +102,11 @@ export function addIsolationOperations(api: RouteContext, statuses: IsolationSta
     summary: "Get whether a VM is isolated",
     description: "It is read from libvirt, for the definition and for the guest.",
     answers: { 200: { description: "Its isolation", schema: VmIsolationSchema } },
-    at: ({ uuid }) => upgradedHostOf(api, uuid, ISOLATION_CAPABILITY, "get the isolation of the VM"),
+    at: ({ uuid }) => api.inventory.vm(uuid)?.host,
     failures: ["not_found", "unimplemented", "unavailable", "unreachable", "timeout"],
   }, async ({ uuid }) => respondJson(200, await statuses.read(uuid)));
 
   for (const { isolated, ...operation } of CHANGES) {
-    const requireSupport = (): void => {
-      if (isolated) requireOnAllHosts(api, ISOLATION_CAPABILITY, "isolate a VM");
-    };
     endpoints.add({
       ...COMMON,
       ...operation,
@@ -119,7 +114,7 @@ export function addIsolationOperations(api: RouteContext, statuses: IsolationSta
       answers: {
         204: { description: "libvirt has confirmed it", headers: { Warning: "What may surprise" } },
       },
-      at: ({ uuid }) => upgradedHostOf(api, uuid, ISOLATION_CAPABILITY, "change the isolation of the VM"),
+      at: ({ uuid }) => api.inventory.vm(uuid)?.host,
       tracked: true,
       timeoutClass: "storage",
       failures: [
@@ -134,17 +129,14 @@ export function addIsolationOperations(api: RouteContext, statuses: IsolationSta
         "storage",
       ],
       async dryRun({ uuid }) {
-        requireSupport();
         const { warnings } = await vms.check.update(uuid, updateFor((await vms.get(uuid)).def, isolated));
         return allWarnings([...warnings ?? [], ...isolated ? await foreseenWarnings(uuid) : []]);
       },
-    }, (input) => {
-      requireSupport();
-      return tracking.answer(input, {
+    }, (input) =>
+      tracking.answer(input, {
         run: (uuid, control) => change(uuid, isolated, control),
         needsStorage: true,
         answer: (outcome) => respondChanged(outcome, 204),
-      });
-    });
+      }));
   }
 }

@@ -115,7 +115,7 @@ export const LedgerSchema = z.array(
   z.object({
     id: z.string(),
     n: z.int(),
-    time: timestamp("Of that notification. Missing up to version 0.6").optional(),
+    time: timestamp("Of that notification. Missing in a ledger that 0.6 or earlier has stored").optional(),
     open: ClusterProblemSchema.optional(),
   }),
 );

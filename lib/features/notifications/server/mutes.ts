@@ -2,25 +2,16 @@
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
-import { mention, msg, safe } from "../../../model/message.ts";
+import { mention, msg } from "../../../model/message.ts";
 import type { ClusterObjects } from "../../../registry/cluster_objects.ts";
 import type { Clock } from "../../../std/clock.ts";
-import { awaitedUpgrade } from "../../../vm/changes/firmware_change.ts";
 import type { ClusterProblem } from "../../../wire/problem_list.ts";
 import { endedMutes, mutedState, withMutes, withoutProblems } from "../model/mutes.ts";
-import {
-  ALL_MUTES,
-  type Mute,
-  type MuteOptions,
-  MUTES_CAPABILITY,
-  type StoredMutes,
-} from "../schema/mutes.ts";
+import { ALL_MUTES, type Mute, type MuteOptions, type StoredMutes } from "../schema/mutes.ts";
 
 interface MutesOptions {
   readonly objects: ClusterObjects<StoredMutes | undefined>;
   readonly problems: () => Promise<readonly ClusterProblem[]>;
-  /** The names of the hosts that lack a capability. */
-  readonly hostsWithout: (capability: string) => readonly string[];
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -50,10 +41,7 @@ export class Mutes {
 
   /** Replaces earlier mutes of these problems. @throws VirtxError not_found, denied, conflict */
   async mute({ problems: ids, duration, note = "" }: MuteOptions, by: Muter, mode: Mode): Promise<number> {
-    const { problems, hostsWithout, clock } = this.#o;
-    // An older host may be the sender, and would go on notifying.
-    const upgrade = awaitedUpgrade(hostsWithout, "that", MUTES_CAPABILITY);
-    if (upgrade) throw new VirtxError("conflict", msg`Cannot mute a problem: ${safe(upgrade)}`);
+    const { problems, clock } = this.#o;
     const open = new Map((await problems()).map((problem) => [problem.id, problem]));
     const chosen = Array.from(new Set(ids), (id) => {
       const problem = open.get(id);

@@ -169,7 +169,7 @@ export class Outbox {
       }
       return;
     }
-    // Hosts up to 0.6 report no causes, so what they have notified covers the present ones.
+    // A problem that was notified without causes covers the present ones.
     const known = new Map(
       (open.causes?.length ? open.causes : wanted ?? []).map((cause) => [cause.id, cause]),
     );

@@ -98,9 +98,6 @@ export function openNotifications(
   const mutes = new Mutes({
     objects: core.kinds.of(PROBLEM_MUTES),
     problems: core.problems.list,
-    hostsWithout: (capability) =>
-      hosts().filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(capability) === false)
-        .map(({ name }) => name),
     clock,
     log,
   });

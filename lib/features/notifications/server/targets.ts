@@ -72,7 +72,7 @@ export class Targets {
     const format = options.format ?? (isWebhook(options) && !options.heartbeat ? formatAt(given) : undefined);
     const id = crypto.randomUUID(), url = `${protocol}//${host}`;
     const target = {
-      // Stored with the target, since those of earlier versions get neither.
+      // A stored target without these fields gets neither.
       ...!isWebhook(options) && { remind: options.remind ?? DAY_S, summary: options.summary ?? true },
       ...rest,
       ...format && { format },
@@ -83,8 +83,7 @@ export class Targets {
       to,
       severity,
       only,
-      // Hosts up to 0.6 take a heartbeat for a webhook, and must send it nothing.
-      except: options.heartbeat ? ["*"] : except,
+      except,
     };
     const key = isWebhook(target) ? randomBytes(32).toString("base64") : undefined;
     const secret = key ? JSON.stringify({ url: href, key }) : password;

@@ -195,7 +195,6 @@ async function edit({ name }: NotifyTarget): Promise<void> {
       isMail && { ...PLAINTEXT_FIELD, isAdvanced: !target.plaintext },
     ],
     plan({ to, password, format, severity, only, except, remind, summary, ca, ...entered }) {
-      // Only what has changed, since an older host may answer.
       const { server: url, user, from, plaintext } = changed(connection, entered);
       const seconds = secondsIn("remind", remind);
       const schedule = {
@@ -358,7 +357,7 @@ function add(): void {
           done: `Target ${name} was added.`,
         };
       }
-      // Only what differs from the defaults, since an older host may answer.
+      // Only what differs from the defaults, which keeps the equivalent command short.
       const schedule = v.kind === "mail"
         ? {
           remind: v.remind === "1d" ? undefined : secondsIn("remind", v.remind),

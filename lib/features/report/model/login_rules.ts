@@ -16,7 +16,7 @@ const MEANINGS = {
   sso_second_factor: "An SSO login needs a second factor",
 } as const;
 
-/** @param policy undefined if it is not known. That of an older host lacks the rules that it does not have */
+/** @param policy undefined if it is not known */
 export function loginRulesOf(policy: LoginPolicy | undefined): readonly LoginRule[] {
   return Object.entries(MEANINGS).map(([name, meaning]) => {
     const value = policy?.[name as keyof typeof MEANINGS];

@@ -5,9 +5,6 @@ import type { BackupTarget, VaultVm } from "../../../model/api.gen.ts";
 import { type Facts, valueOf } from "./facts.ts";
 import { utcText } from "./utc_text.ts";
 
-/** For how long the receipt of a vault counts if a host of 0.6 answers, which does not say. */
-const RECEIPT_MS = 86_400_000;
-
 export interface Copy {
   readonly kind: "backup" | "off-site" | "replica" | "vault";
   /** The pool, target, remote or vault. */
@@ -111,7 +108,7 @@ function vaultPlaces({ vaults, now }: Facts, lacksOf: LacksOf): readonly Place[]
   return vaults.value.flatMap(({ vault: { name: place }, held }) => {
     if (held === undefined) return [];
     if ("unknown" in held) return { ...common, gap: `vault ${place}: ${held.unknown}` };
-    const { items, time, more, detailed, expires = time + RECEIPT_MS } = held.value;
+    const { items, time, more, detailed, expires = Infinity } = held.value;
     const isCurrent = time > 0 && now <= expires;
     const lastWord = time === 0 ? "has not reported yet" : `last reported at ${utcText(time)}`;
     const stale = isCurrent ? undefined : `vault ${place} ${lastWord}`;
@@ -122,7 +119,7 @@ function vaultPlaces({ vaults, now }: Facts, lacksOf: LacksOf): readonly Place[]
         return [{ ...copy, taken, lacks }, { ...copy, taken: complete, lacks: [] }];
       }
       const lacks = detailed ? [] : lacksOf(vm, taken);
-      const unconfirmed = stale ?? `vault ${place} has an older version, which does not report skipped disks`;
+      const unconfirmed = stale ?? `the stored receipt of vault ${place} does not report skipped disks`;
       return [lacks ? { ...copy, taken, lacks } : { ...copy, taken, lacks: [], unconfirmed }];
     };
     return {

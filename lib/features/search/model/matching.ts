@@ -30,7 +30,7 @@ export const SEARCH_KINDS = [
   "notification_target",
 ] as const;
 
-/** A host of an earlier version rejects the results of other hosts if they have any other field. */
+/** A host of the previous release rejects the results of other hosts if they have any other field. */
 export const SEARCH_FIELDS = ["name", "tag", "address", "network", "note", "selector", "id"] as const;
 
 /** How much of a long text is shown on each side of a match. */

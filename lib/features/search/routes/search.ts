@@ -20,8 +20,6 @@ import { isAddressLike, QUERY_MAX, type SearchWord, wordsOfQuery } from "../mode
 import type { HostSearch } from "../server/host_search.ts";
 import { searchableObjects } from "../server/objects.ts";
 
-const CAPABILITY = "search";
-
 const DEFAULT_LIMIT = 50;
 
 const Query = z.strictObject({
@@ -86,7 +84,7 @@ export function addSearchOperations(api: RouteContext, search: HostSearch): void
     );
     const [ofHosts, listed] = await Promise.all([
       sharesOfHosts(api, vms.values(), {
-        capability: CAPABILITY,
+        capability: "search",
         path: (host) => `/hosts/${host}/search?${new URLSearchParams({ q })}`,
         own: () => ownShare(words),
         parse: (answer) => ShareSchema.safeParse(answer).data,

@@ -30,7 +30,7 @@ interface JobRouteOptions {
   readonly jobs: ClusterObjects<StoredJob | undefined>;
   readonly inventory: Inventory;
   readonly clock: Clock;
-  /** False for a host of an older version. */
+  /** False for a host of the prototype. */
   readonly runsJobs: (host: string) => boolean;
 }
 

@@ -10,7 +10,7 @@ import { SnapshotSchedule, type SnapshotScheduleOptions } from "./schedule.ts";
 interface JobRunnerOptions extends SnapshotScheduleOptions {
   readonly inventory: Inventory;
   readonly hostUuid: string;
-  /** False for a host of an older version. */
+  /** False for a host of the prototype. */
   readonly runsJobs: (host: string) => boolean;
   /** Whether the inventory may lack the VMs of other hosts. */
   readonly isUnsure: () => boolean;
@@ -51,12 +51,14 @@ export class JobRunner {
   /** The jobs that cover no VM, name deleted ones, or have VMs on hosts that ignore them. */
   #incomplete(jobs: readonly StoredJob[]): ReadonlyMap<string, Fault> {
     const { inventory, hostUuid, runsJobs } = this.#o;
-    const outdated = [...inventory.hosts()].filter(({ uuid }) => !runsJobs(uuid));
+    const prototypes = [...inventory.hosts()].filter(({ uuid }) => !runsJobs(uuid));
     const faults = new Map<string, Fault>();
     for (const job of jobs.filter(({ enabled }) => enabled)) {
-      const skipped = outdated.filter(({ uuid }) => vmsOfJob(inventory, job, uuid).length > 0);
+      const skipped = prototypes.filter(({ uuid }) => vmsOfJob(inventory, job, uuid).length > 0);
       const gap = skipped.length > 0
-        ? `skips the VMs on ${listed(skipped.map(({ def }) => def.name))}, whose version has no snapshot jobs`
+        ? `skips the VMs on ${
+          listed(skipped.map(({ def }) => def.name))
+        }, since openSUSE/virtx has no snapshot jobs`
         : coversNoVm(inventory, inAnyState(job), hostUuid)
         ? "covers no VM"
         : this.#deletedVms(job);

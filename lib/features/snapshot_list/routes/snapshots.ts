@@ -9,8 +9,6 @@ import { flag, int64, text, timestamp, Uuid } from "../../../wire/fields.ts";
 import * as z from "../../../wire/zod.ts";
 import type { HostSnapshots, SnapshotFilter } from "../server/host_snapshots.ts";
 
-const CAPABILITY = "snapshot_list";
-
 const Query = z.strictObject({
   name: text("Only the snapshots with this name").regex(LABEL, LABEL_RULE).optional(),
   sizes: z.enum(["true", "false"]).optional().openapi({ description: "false: do not touch the storage" }),
@@ -68,7 +66,7 @@ export function addSnapshotListOperations(api: RouteContext, snapshots: HostSnap
   }, async ({ query, exchange, request }) => {
     const vms = visibleVms(api, exchange.principal);
     const { shares, missing } = await sharesOfHosts(api, vms.values(), {
-      capability: CAPABILITY,
+      capability: "snapshot_list",
       path: (host) => `/hosts/${host}/snapshots?${new URLSearchParams(given(query))}`,
       own: () => snapshots.list(filterOf(query)),
       parse: (answer) => ListSchema.safeParse(answer).data,

@@ -2,7 +2,6 @@
 import { IF_NONE_MATCH } from "../../../api/pipeline/if_match.ts";
 import { addObjectChange, ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
-import { requireOnAllHosts } from "../../../api/upgraded_hosts.ts";
 import { invalidRequest } from "../../../http/body.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TEAMS } from "../../../model/access/kinds.ts";
@@ -20,7 +19,7 @@ import type { Teams } from "../server/teams.ts";
 const FAILURES = ["conflict", "unimplemented", "storage", "unavailable", "timeout"] as const;
 
 /** Operations with which administrators manage teams. Members join by their own routes. */
-export function addTeamOperations(api: RouteContext, teams: () => Teams, capability: string): void {
+export function addTeamOperations(api: RouteContext, teams: () => Teams): void {
   const { endpoints, signer, catchUp, grants } = api;
   const common = { access: "admin", tag: "Tokens", path: "/teams/{name}" } as const;
   const change = { ...common, kind: TEAMS, at: signer, catchUp } as const;
@@ -77,8 +76,6 @@ export function addTeamOperations(api: RouteContext, teams: () => Teams, capabil
     const all = teams();
     const [issue] = TeamName.safeParse(name).error?.issues ?? [];
     if (issue) throw invalidRequest([{ field: "name", message: issue.message }]);
-    // An older host would not count the others' changes, and as a CA holder erase the teams.
-    requireOnAllHosts(api, capability, "use teams");
     await grants.requireGrantable(body.scope);
     const warning = all.has(name)
       ? undefined

@@ -19,7 +19,6 @@ export async function accountHosts() {
   const hosts = held.use(await AccessHosts.create());
   const time = { now: Date.now() + 60_000 };
   const clock = () => time.now;
-  const olderHosts: string[] = [];
   let signer: ClusterSecrets;
   const receivers = new Map<number, (record: LoginRecord) => Promise<LoginRecord>>();
 
@@ -46,8 +45,7 @@ export async function accountHosts() {
     const reopen = () => {
       const core = {
         hostUuid,
-        inventory: { hosts: () => olderHosts.map((name) => ({ uuid: name, def: { name } })) },
-        cluster: { member: () => ({ peer: { capabilities: new Set() } }) },
+        inventory: { hosts: () => [] },
         kinds: new ObjectKinds({ tree: new Tree(hosts.dir.path, new LocalFiles()) }),
         files: { refusal: () => storage.isHung ? "it hangs" : undefined },
       };
@@ -111,7 +109,7 @@ export async function accountHosts() {
     await accept((await invite(name)).code, password);
   const moved = held.move();
   return {
-    ...{ virt1, virt2, time, olderHosts, dir: hosts.dir, codeOf, caller, invite, accept, enrol },
+    ...{ virt1, virt2, time, dir: hosts.dir, codeOf, caller, invite, accept, enrol },
     [Symbol.asyncDispose]: () => moved.disposeAsync(),
   };
 }

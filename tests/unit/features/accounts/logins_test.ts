@@ -214,13 +214,6 @@ Deno.test("accounts and tokens share their names, but not their commands", async
   assert.ok(access.countsSnapshots(user));
 });
 
-Deno.test("accounts wait until no host would erase them", async () => {
-  await using site = await accountHosts();
-  site.olderHosts.push("virt3");
-  await assert.rejects(site.invite("ada"), { message: 'Cannot create user "ada": upgrade virt3 first' });
-  await assert.rejects(site.virt1.users.setPolicy({ second_factor: true }, {}), { kind: "conflict" });
-});
-
 Deno.test("the storage has no password, hash, seed or recovery code in plain text", async () => {
   await using site = await accountHosts();
   const ada = await site.enrol("ada");

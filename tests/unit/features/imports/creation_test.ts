@@ -8,8 +8,8 @@ import { disk, SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 const PATH = "/vms/ds/old/db/db.vmx";
 const UNREADABLE = "QEMU cannot read its disk";
 
-/** Plans an import on a host of 0.5.0 that cannot copy the disks of this original while it runs. */
-function planned(live: boolean | undefined, path: string = PATH) {
+/** Plans an import on a host that cannot copy the disks of this original while it runs. */
+function planned(live: boolean | undefined, isPrototype = false) {
   const osdisk = disk("/vms/ds/db/disk0.qcow2", {
     man: DiskManagement.managed,
     prov: DiskProvisioning.thin,
@@ -29,12 +29,12 @@ function planned(live: boolean | undefined, path: string = PATH) {
       readOva: () => Promise.resolve({ path: PATH, vmdef, live: true, cds: [], nics: [], warnings: [] }),
     },
     pools: () => Promise.resolve([]),
-    hasCapability: (_: string, name: string) => name === "imports",
+    canImport: () => !isPrototype,
   };
   const input = {
     plan: { networks: {}, datastores: {} },
     entry: { id: "db/db.vmx", name: "db", host: "virt1", live, bandwidth: 50 },
-    files: { path, diskDatastores: [] },
+    files: { path: PATH, diskDatastores: [] },
     nics: [],
     starts: true,
   };
@@ -52,6 +52,6 @@ Deno.test("an import plan that asks for a live import does not fall back", async
   assert.deepEqual([body.live, obstacles.length], [true, 1]);
 });
 
-Deno.test("an import plan gives no Proxmox VM to a host that would leave its UEFI variables behind", async () => {
-  await assert.rejects(planned(false, "/vms/ds/old/100.conf"), /first upgrade host "virt1"/);
+Deno.test("an import plan gives no VM to a host of the prototype", async () => {
+  await assert.rejects(planned(false, true), /first upgrade host "virt1"/);
 });

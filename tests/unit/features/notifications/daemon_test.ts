@@ -139,8 +139,6 @@ Deno.test("a daemon mutes, sums up and sends heartbeats", async (t) => {
     await does("notify update beat --heartbeat 5m");
     await does("notify test beat");
     await fails("notify test beat --summary", /only for mail/);
-    // A host of version 0.6 takes it for a webhook.
-    assert.deepEqual((await json("notify list"))[0].except, ["*"]);
     await does("notify delete beat");
   });
 });

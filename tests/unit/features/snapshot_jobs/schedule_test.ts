@@ -23,7 +23,7 @@ Deno.test("snapshot jobs", async (t) => {
   await using host = await VmHost.start(undefined, undefined, silentLogger, undefined, { clock });
   const { hypervisor, inventory, monitor } = host.host;
   const snapshots = await host.vms.disks.snapshots();
-  const conditions: { isOutdated?: boolean } = {};
+  const conditions: { isPrototype?: boolean } = {};
   const { queue } = host.vms.primitives;
   let health = new Health();
   const restart = () =>
@@ -32,7 +32,7 @@ Deno.test("snapshot jobs", async (t) => {
       definitionOf: (vm) => hypervisor.definition(vm),
       queue,
       track: (_op, _vm, work) => work(new OperationHandle()),
-      runsJobs: () => !conditions.isOutdated,
+      runsJobs: () => !conditions.isPrototype,
       isUnsure: () => false,
       inventory,
       hostUuid: monitor.uuid,
@@ -123,15 +123,15 @@ Deno.test("snapshot jobs", async (t) => {
     assert.deepEqual([await names(other), problems()], ["db@2201", ""]);
   });
 
-  await t.step("a job without VMs, or with VMs on an older host, is a problem", async () => {
+  await t.step("a job without VMs, or with VMs on a host of the prototype, is a problem", async () => {
     await after(0, jobFor("lost", crypto.randomUUID()));
     assert.match(problems(), /^snapshot_job_incomplete: snapshot job "lost" covers no VM$/);
     await after(0, jobFor("half", web, { only: [web, "00000000-0000-4000-8000-000000000001"] }));
     assert.match(problems(), /^snapshot_job_incomplete: snapshot job "half" names 1 deleted VM \(0{8}-/);
-    conditions.isOutdated = true;
+    conditions.isPrototype = true;
     await after(0, jobFor("old", web));
     assert.match(problems(), /^snapshot_job_incomplete: snapshot job "old" skips the VMs on [^\n]*$/);
-    conditions.isOutdated = false;
+    conditions.isPrototype = false;
     await after(0);
     assert.equal(problems(), "");
   });

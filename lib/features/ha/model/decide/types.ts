@@ -49,7 +49,7 @@ export interface HostView {
    */
   readonly lease: Pick<LeaseHost, "state" | "generation"> | undefined;
   /**
-   * Why it restarts no VMs: its virtxd or libvirt does not answer, its version is too old. Else undefined.
+   * Why it restarts no VMs: its virtxd or libvirt does not answer, or it is the prototype. Else undefined.
    */
   readonly unable?: string | undefined;
   /**

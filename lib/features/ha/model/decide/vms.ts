@@ -42,7 +42,7 @@ export function judgeVm(turn: Turn, vm: VmView): Decision | Orphan | Due {
   // The record of a migration outlasts a source that dies. It no longer counts once the VM has another host.
   const target = vm.migratingTo === record.host || record.phase !== "running" ? undefined : vm.migratingTo;
   if (target !== undefined && proof === undefined && hosts.proofOf(target) === undefined) return MIGRATING;
-  // The lease is the truth: virsh, or a host of an earlier version, has moved or started the guest.
+  // The lease is the truth: virsh, or a host of the prototype, has moved or started the guest.
   if (holder !== undefined && holder.host !== me.host && hosts.proofAgainst(holder) === undefined) {
     const isRecorded = holder.host === record.host && holder.hostGeneration === record.hostGeneration;
     // Hosts see a lease end at different times. One that is late must not undo the claim of another one.

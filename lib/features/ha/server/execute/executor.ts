@@ -118,7 +118,7 @@ export class Executor {
       log.info("high availability: the VM is gone", { vm });
       return await records.replace(vm, seen, { ...before, isDisabled: true });
     }
-    // Earlier versions move VMs without a look at this record, and so does `vm register`.
+    // The prototype moves VMs without a look at this record, and so does `vm register`.
     const holder = await restarts.holder(vm);
     const lease = sight.observation.hosts.find(({ uuid }) => uuid === holder)?.lease;
     if (

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { hasPinnedTpm, tpmVersion } from "../../../../domain_xml/copies/left_behind.ts";
+import { hasPinnedTpm } from "../../../../domain_xml/copies/left_behind.ts";
 import { needsInXml, platformNeedsInXml } from "../../../../domain_xml/checks/needs.ts";
 import { parsePlatform } from "../../../../domain_xml/platform.ts";
 import { showDomain } from "../../../../domain_xml/show.ts";
@@ -58,16 +58,6 @@ export async function unfitness(
     reasons.push(msg`its UEFI variables are on ${here} only (stop it, and move them with ${command})`);
   }
   if (hasPinnedTpm(xml)) reasons.push(msg`the state of its TPM is on ${here} only (pass --class home)`);
-  const outdated = tpmVersion(xml) &&
-    Iterator.from(parts.inventory.hosts()).find(({ uuid }) => {
-      const capabilities = parts.cluster.member(uuid)?.peer.capabilities;
-      return capabilities?.has("ha") && !capabilities.has("ha_tpm");
-    });
-  if (outdated) {
-    reasons.push(
-      msg`host ${outdated.def.name} would restart it with an empty TPM (upgrade it, or pass --class home)`,
-    );
-  }
   for (const what of parsePlatform(xml).bound) reasons.push(msg`it has ${safe(what)} (pass --class home)`);
   return reasons;
 }

@@ -18,7 +18,7 @@ import {
   type VmView,
 } from "../../model/decide/types.ts";
 import { LocalGuests } from "./guests.ts";
-import { type HaParts, hostName, tooOld, vmName } from "./parts.ts";
+import { type HaParts, hostName, vmName, whyNoHa } from "./parts.ts";
 import { Placers } from "./placer.ts";
 import { QuietRecords } from "./quiet_records.ts";
 import { type StartRule, startRuleOf } from "../../../../model/definition/start_order.ts";
@@ -308,7 +308,7 @@ export class Observer {
       serf: uuid === self || member?.cstate === HostState.active ? "alive" : hasLeft ? "left" : "failed",
       lease: this.#leases.get(uuid),
       isSilent: this.#overdueMs(uuid) > 0,
-      unable: tooOld(this.#o, uuid) ?? entry?.conditions?.[0]?.reason,
+      unable: whyNoHa(this.#o, uuid) ?? entry?.conditions?.[0]?.reason,
       isInMaintenance: this.#settings.get(uuid)?.maintenance !== undefined,
       isShuttingDown: uuid === self && this.#o.monitor.isShuttingDown,
       testimony: this.#testimonies.get(uuid),

@@ -50,12 +50,12 @@ export function hostName(
 }
 
 /** Why a host takes no part in high availability, whatever its state. Undefined if it does. */
-export function tooOld(
+export function whyNoHa(
   { self, cluster }: Pick<HaParts, "self" | "cluster">,
   uuid: string,
 ): string | undefined {
   const peer = uuid === self ? undefined : cluster.member(uuid)?.peer;
-  return peer === undefined || peer.capabilities.has("ha") ? undefined : "its version does not support HA";
+  return peer?.prototype ? "it runs openSUSE/virtx, which has no HA" : undefined;
 }
 
 /** The name of a VM, or its UUID if that is not known. */

@@ -2,7 +2,7 @@
 /** The original's disks as the bases of disk streams; see vm/streams/. */
 import type { Core } from "../../../../daemon/feature.ts";
 import { guestUser } from "../../../../domain_xml/checks/image_owners.ts";
-import { type DiskStream, STREAMS_CAPABILITY } from "../../../../model/disk_stream.ts";
+import type { DiskStream } from "../../../../model/disk_stream.ts";
 import { DiskProvisioning } from "../../../../model/enums.ts";
 import { type ErrorCode, type FieldIssue, fieldIssue } from "../../../../model/error.ts";
 import { coded } from "../../../../model/message_codes.ts";
@@ -34,14 +34,9 @@ export async function planStreams(
   disks: readonly SourceDisk[],
   { live, bandwidth }: ImportRequest["options"],
 ): Promise<StreamPlan> {
-  const { cluster, hypervisor, inventory, storage, tree } = core;
+  const { hypervisor, storage, tree } = core;
   if (!live && bandwidth !== undefined) return refusal("a bandwidth limit needs --live", "invalid");
   if (!live) return { streams: [], obstacles: [], warnings: [] };
-  const older = [...inventory.hosts()].find(({ uuid }) => {
-    const peer = cluster.member(uuid)?.peer;
-    return peer && !peer.prototype && !peer.capabilities.has(STREAMS_CAPABILITY);
-  });
-  if (older) return refusal(`--live needs all hosts upgraded, and "${older.def.name}" is not`);
 
   const qemu = guestUser(await hypervisor.capabilities());
   const streams: DiskStream[] = [];

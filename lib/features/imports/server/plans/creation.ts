@@ -12,13 +12,12 @@ import { newNameProblem } from "../../../../model/definition/validate.ts";
 import { DiskDevice } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { SHARED_ROOT } from "../../../../model/paths.ts";
-import { isFromProxmox, nicWarning, type OvaProposal } from "../../../../model/storage/ova.ts";
+import { nicWarning, type OvaProposal } from "../../../../model/storage/ova.ts";
 import { allDisks, type Vmdef } from "../../../../model/vm.ts";
 import { chosenHost } from "../../../../placement/host_choice.ts";
 import { refusalsOf } from "../../../../placement/ranking.ts";
 import { SETTING_WARNINGS } from "../../../../vm/foreign/losses.ts";
 import type { VmUseCases } from "../../../../vm/interfaces/use_cases.ts";
-import { IMPORTS_CAPABILITY, PROXMOX_CAPABILITY } from "../../model/capability.ts";
 import { lookUp, NO_NETWORK, tagField } from "../../model/plan.ts";
 import { msg } from "../../../../model/message.ts";
 import type { Entry, Plan } from "../../schema/plans.ts";
@@ -34,7 +33,8 @@ export interface Destination {
   readonly api: Requests;
   readonly vms: Pick<VmUseCases, "readOva">;
   readonly pools: () => Promise<readonly PoolItem[]>;
-  readonly hasCapability: (host: string, capability: string) => boolean;
+  /** False for a host of the prototype. */
+  readonly canImport: (host: string) => boolean;
 }
 
 export interface Creation {
@@ -206,15 +206,14 @@ function inPools(vmdef: Vmdef, pools: readonly PoolItem[], known: readonly PoolI
 }
 
 async function hostFor(
-  { api, hasCapability }: Destination,
+  { api, canImport }: Destination,
   vmdef: Vmdef,
-  { entry, files, starts }: CreationInput,
+  { entry, starts }: CreationInput,
 ): Promise<string> {
   const { items } = await api.call("POST /placement/ranking", { body: { vmdef } });
   const named = items.filter(({ host, name }) => !entry.host || [host, name].includes(entry.host));
   if (named.length === 0) throw new VirtxError("not_found", `there is no host "${entry.host}"`);
-  const needed = isFromProxmox(files.path) ? PROXMOX_CAPABILITY : IMPORTS_CAPABILITY;
-  const capable = named.filter(({ host }) => hasCapability(host, needed));
+  const capable = named.filter(({ host }) => canImport(host));
   const chosen = starts ? capable.find(({ fits }) => fits) : chosenHost(capable, vmdef.name) ?? capable[0];
   if (chosen) return chosen.host;
   throw new VirtxError(

@@ -139,7 +139,7 @@ Deno.test("a VM that was deleted more than a week ago does not come back with it
   assert.deepEqual([await ha.runstate(vm), await ha.record(vm)], [undefined, undefined]);
 });
 
-Deno.test("the record of a VM that an earlier version has deleted does not stay blocked for ever", async () => {
+Deno.test("the record of a VM that the prototype has deleted does not stay blocked for ever", async () => {
   await using ha = await HaHost.start();
   const vm = await lostVm(ha);
   const record = await ha.record(vm);
@@ -299,11 +299,11 @@ Deno.test("a VM that a drain has shut down should still run, so that it survives
   assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.desired], [Runstate.poweroff, "running"]);
 });
 
-Deno.test("people are told that a host of an earlier version does not watch its VMs", async () => {
+Deno.test("people are told that a host of the prototype does not watch its VMs", async () => {
   await using ha = await HaHost.start();
   const vm = await lostVm(ha);
   ha.otherLease = "live";
   ha.otherRestarts = false;
   await ha.steps(1);
-  assert.match(ha.shown(vm)?.why ?? "", /its version does not support HA/);
+  assert.match(ha.shown(vm)?.why ?? "", /openSUSE\/virtx, which has no HA/);
 });

@@ -117,7 +117,7 @@ Deno.test("a host that only loses the storage keeps its power", () => {
   assert.equal(firstPowerCut((below) => [event("storage-cut", "a", below(40), 1 + below(200))]), undefined);
 });
 
-Deno.test("a heartbeat that ended long before, as after a downgrade, does not shorten the wait", () => {
+Deno.test("a heartbeat that ended long before does not shorten the wait", () => {
   const outage = [event("network-cut", "a", 70, 50), event("storage-cut", "a", 70, 50)];
   assert.equal(powerCuts(simulate({ ...PAIR, events: outage })).length, 1);
   assert.deepEqual(powerCuts(simulate({ ...PAIR, events: [event("virtxd-killed", "a", 5), ...outage] })), []);
