@@ -48,9 +48,9 @@ Deno.test("a daemon mutes, sums up and sends heartbeats", async (t) => {
     return ids.length === 2 ? ids : undefined;
   }, 120_000);
 
-  await t.step("one cause is one row at a terminal, and a row for each VM in a pipe", async () => {
+  await t.step("one cause is one row, at a terminal and in a pipe", async () => {
     assert.equal((await does("problem list", "")).match(/vm_isolated/g)?.length, 1);
-    assert.equal((await does("problem list")).match(/vm_isolated/g)?.length, 2);
+    assert.equal((await does("problem list")).match(/vm_isolated/g)?.length, 1);
   });
 
   await t.step("a muted problem stays listed, and the mute is audited", async () => {
