@@ -53,7 +53,7 @@ import { addProblemOperations, type ProblemUseCases } from "./routes/problems.ts
 import { addPage } from "./routes/page.ts";
 import { Sessions } from "./pipeline/sessions.ts";
 import { addStackOperations, type StackUseCases } from "./routes/stacks.ts";
-import { TokenGuard, type TokenGuardOptions } from "./pipeline/token_guard.ts";
+import { TokenGuard } from "./pipeline/token_guard.ts";
 import type { StoredData } from "../vm/ownership/stored_data.ts";
 import { snapshotReader } from "./pipeline/snapshot_space.ts";
 import { PrivacyGuard } from "./pipeline/privacy_guard.ts";
@@ -76,8 +76,7 @@ import { withRemedies } from "./pipeline/refusal_remedies.ts";
 import { addTagOperation } from "./routes/vms/tags.ts";
 import { NetworkGrants } from "./pipeline/network_grants.ts";
 import { hostOfId } from "../model/cluster/host_id.ts";
-import { FIELDS_CAPABILITY, msg } from "../model/message.ts";
-import { isForwarded, withoutMessageFields } from "./pipeline/older_hosts.ts";
+import { msg } from "../model/message.ts";
 import { teamsIn } from "../vm/associations/teams.ts";
 
 /** How long another host may take to answer a read, and a change that writes no disk. */
@@ -87,7 +86,7 @@ const CHANGE_MS = 300_000;
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServices {
   readonly vms: VmUseCases;
-  readonly compat?: TokenGuardOptions["compat"];
+  readonly compat?: unknown;
   /** Without it, no host is ranked or drained. */
   readonly scheduling?: SchedulingUseCases;
   /** Each adds the routes of a feature. */
@@ -180,15 +179,9 @@ export function createApp(o: ApiOptions): Api {
       ...(cluster && !peer && host !== hostUuid && { gone: true }),
       ...(o.access && peer && !peer.capabilities.has("signed_definitions") && host !== hostUuid &&
         { unsigned: true }),
-      ...(peer?.prototype
-        ? { runs: "prototype" }
-        : peer && !peer.capabilities.has("ownership_records") && { runs: "earlier" }),
+      ...(peer?.prototype && { runs: "prototype" }),
     };
   };
-  const areHostsCurrent = (): boolean =>
-    Array.from(inventory.hosts()).every(({ uuid }) =>
-      uuid === hostUuid || cluster?.member(uuid)?.peer.capabilities.has(FIELDS_CAPABILITY) !== false
-    );
   const sessions = new Sessions(clock, o.sessions, () => o.access?.requiresSecondFactor ?? false);
   const authentication = new Authentication(o.access, sessions);
   const definitionOf = async ({ uuid, host }: Pick<VmEntry, "uuid" | "host">) => {
@@ -200,7 +193,7 @@ export function createApp(o: ApiOptions): Api {
     return data.def;
   };
   const networks = o.ports?.networks;
-  const lacksGrants = (host: string): boolean =>
+  const isUnsecured = (host: string): boolean =>
     host !== hostUuid && cluster?.member(host)?.peer.capabilities.has("scope_grants") === false;
   const operationOf: RouteContext["operationOf"] = async (id) => {
     const host = hostOfId(id, Array.from(inventory.hosts(), ({ uuid }) => uuid)) ?? hostUuid;
@@ -216,15 +209,14 @@ export function createApp(o: ApiOptions): Api {
     networks,
     storage,
     access: o.access,
-    olderHosts: () =>
-      [...inventory.hosts()].filter(({ uuid }) => lacksGrants(uuid)).map(({ def }) => def.name),
+    unsecuredHosts: () =>
+      [...inventory.hosts()].filter(({ uuid }) => isUnsecured(uuid)).map(({ def }) => def.name),
   });
   const guard = new TokenGuard({
     hostUuid,
     inventory,
     storage,
     data: o.data,
-    compat: o.compat,
     countsSnapshots: (user) => o.access?.countsSnapshots(user) ?? true,
     grants,
     teams: () => o.access ? teamsIn(o.access.tokens, o.access.oidc, o.access.teams) : [],
@@ -232,14 +224,14 @@ export function createApp(o: ApiOptions): Api {
     isRunning: async (id) => (await operationOf(id))?.state === "running",
     ownersOf: owners,
     teamClaims: o.ports?.teamClaims,
-    chargesBackups: (vm) => !lacksGrants(inventory.vm(vm)?.host ?? hostUuid),
+    chargesBackups: (vm) => !isUnsecured(inventory.vm(vm)?.host ?? hostUuid),
     snapshotsOf: snapshotReader({ hostUuid, disks: o.disks, storage, forwarder, timeoutMs: READ_MS }),
   });
   const endpoints = new Endpoints({
     routing,
     vmHosts,
     guard,
-    privacy: new PrivacyGuard({ inventory, unsure, networks, storage, areHostsCurrent }),
+    privacy: new PrivacyGuard({ inventory, unsure, networks, storage }),
     bodies: new BodyReader(o.bodies),
     rights: new Rights(
       authentication,
@@ -253,7 +245,6 @@ export function createApp(o: ApiOptions): Api {
   });
   const tracking = new Tracking({ operations, inventory, hostUuid, storage });
   const feed = new EventFeed({
-    areHostsCurrent,
     inventory,
     hostUuid,
     memberOf,
@@ -339,7 +330,7 @@ export function createApp(o: ApiOptions): Api {
   if (o.mappings) addMappingOperations(endpoints, o.mappings);
   addOvaOperations(endpoints, { vms, tracking, storage, haPolicyOf: o.ports?.haPolicyOf });
   addServiceOperations(endpoints, { ...o, metrics });
-  if (o.problems) addProblemOperations(endpoints, o.problems, inventory, areHostsCurrent);
+  if (o.problems) addProblemOperations(endpoints, o.problems, inventory);
   addDiscoveryOperation(endpoints, { inventory, hostUuid, memberOf });
   addScheduleOperation(endpoints, clock);
   metrics.gauge(
@@ -364,10 +355,7 @@ export function createApp(o: ApiOptions): Api {
     stale: o.stale,
     clusterStale: () => cluster?.staleSince,
     unsure,
-    inner(exchange) {
-      const response = withRemedies(exchange, endpoints.fetch(exchange), areHostsCurrent);
-      return isForwarded(exchange) && !areHostsCurrent() ? withoutMessageFields(response) : response;
-    },
+    inner: (exchange) => withRemedies(exchange, endpoints.fetch(exchange)),
   });
   inBackground(batches.resumeAll());
   return {

@@ -24,7 +24,6 @@ import { addDiskOperations } from "./routes/vms/disks.ts";
 import { addImageOperations, type ImageUseCases } from "./routes/vms/images.ts";
 import { addSnapshotOperations } from "./routes/vms/snapshots.ts";
 import { addTemplateOperations } from "./routes/vms/templates.ts";
-import { requireOnAllHosts } from "./upgraded_hosts.ts";
 
 /** The services behind pools, disks and images. A route exists only if its service is given. */
 export interface StorageServices {
@@ -74,7 +73,6 @@ export function addStorageRoutes(api: RouteContext, o: StorageServices): void {
         ...o.poolChecks,
         signer,
         catchUp,
-        requireEverywhere: (capability, what) => requireOnAllHosts(api, capability, what),
       });
     }
   }

@@ -5,7 +5,6 @@ import { maySee, type Principal } from "../model/access/principal.ts";
 import { TeamView } from "./privacy/team_view.ts";
 import type { RouteContext } from "./route_context.ts";
 import { askHosts, EARLIER, type MissingHost } from "./pipeline/ask_hosts.ts";
-import { lacksCapability } from "./upgraded_hosts.ts";
 import { VirtxError } from "../model/error.ts";
 
 /** Each host answers from its memory, so many can be asked at once. */
@@ -32,7 +31,7 @@ export async function sharesOfHosts<Share>(
   api: Pick<RouteContext, "inventory" | "forwarder" | "hostUuid" | "peerOf">,
   vms: Iterable<VmEntry>,
   o: {
-    readonly capability: string;
+    readonly capability?: string;
     readonly path: (host: string) => string;
     readonly own: () => Promise<Share>;
     readonly parse: (answer: unknown) => Share | undefined;
@@ -42,7 +41,7 @@ export async function sharesOfHosts<Share>(
   const { inventory, forwarder, hostUuid } = api;
   const hosts = new Set(Array.from(vms, ({ host }) => host));
   const others = [...hosts].flatMap((uuid) => uuid === hostUuid ? [] : inventory.host(uuid) ?? []);
-  const isOlder = ({ uuid }: HostEntry): boolean => lacksCapability(api, uuid, o.capability);
+  const isPrototype = ({ uuid }: HostEntry): boolean => api.peerOf(uuid)?.prototype ?? false;
   const shares = new Map<string, Share>();
   const take = (answer: unknown, host: string): void => {
     const share = o.parse(answer);
@@ -50,13 +49,18 @@ export async function sharesOfHosts<Share>(
     shares.set(host, share);
   };
   const [failed] = await Promise.all([
-    askHosts(others.filter((host) => !isOlder(host)), { ...o, forwarder, take, concurrency: CONCURRENCY }),
+    askHosts(others.filter((host) => !isPrototype(host)), {
+      ...o,
+      forwarder,
+      take,
+      concurrency: CONCURRENCY,
+    }),
     hosts.has(hostUuid) && o.own().then((share) => shares.set(hostUuid, share)),
   ]);
-  const older = others.filter(isOlder).map(({ uuid, def }) => ({
+  const prototypes = others.filter(isPrototype).map(({ uuid, def }) => ({
     host: uuid,
     name: def.name,
     reason: EARLIER,
   }));
-  return { shares, missing: [...older, ...failed] };
+  return { shares, missing: [...prototypes, ...failed] };
 }

@@ -47,7 +47,7 @@ export function writeCloudInit(domain: XmlNode, wanted: CloudInit | undefined): 
   putMetadata(domain, NAMESPACE, wanted && element("data-cloud-init", attributes, items));
 }
 
-/** Namespace of `data-secret`. Earlier versions would drop an attribute of `data-cloud-init` in an update. */
+/** Namespace of `data-secret`. */
 const SECRET_NAMESPACE = "virtxd-cloud-init-secret";
 
 /** The name of the secret that cloud-init gets, or undefined. No definition has the value. */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The record of the paths that a VM's disks have had; see model/definition/former_paths.ts. It is a mark of
- * its own, because earlier versions rewrite the record of identities without what they do not know.
+ * The record of the paths that a VM's disks have had; see model/definition/former_paths.ts.
  */
 import { withUnrecordedPaths } from "../model/definition/former_paths.ts";
 import { allDisks, type Disk, type FormerPath, isWritten, type Vmdef } from "../model/vm.ts";

@@ -5,7 +5,6 @@ import type { XmlNode } from "./xml/document.ts";
 import { element, type XmlElement } from "./xml/element.ts";
 import { readXml } from "./xml/read.ts";
 
-/** A namespace of its own, because earlier versions keep those that they do not know. */
 const NAMESPACE = "virtxd-no-fs-freeze";
 
 /** False if the VM has opted out, and undefined by default. */

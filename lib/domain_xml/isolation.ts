@@ -12,7 +12,6 @@ import { attribute, child, children, element, integer, type XmlElement } from ".
 import { readXml } from "./xml/read.ts";
 import { macIn, requireMac } from "./devices/mac_addresses.ts";
 
-/** A namespace of its own, because earlier versions keep those that they do not know. */
 const NAMESPACE = "virtxd-isolation";
 
 export interface Isolation {

@@ -19,7 +19,7 @@ const NAMESPACE = "virtxd-mappings";
 const ALIAS_PREFIX = "ua-mapping-";
 
 /**
- * The definition has a mediated device that no host has. So virsh and earlier versions fail to start the
+ * The definition has a mediated device that no host has. So virsh and openSUSE/virtx fail to start the
  * guest, instead of starting it without its devices.
  */
 const PLACEHOLDER = "00000000-0000-4000-8000-000000000000";

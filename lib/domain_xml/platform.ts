@@ -28,11 +28,6 @@ export interface Platform {
   readonly cpu: string;
   /** libvirt's name, which is unique on a host. For VMs that virtxd created it is the UUID. */
   readonly name: string;
-  /**
-   * Its screens, video cards and TPMs, as the target of a migration checks them up to 0.6: the element, and
-   * libvirt's name of the type.
-   */
-  readonly devices: readonly { readonly kind: string; readonly type: string }[];
   /** What libvirt must have on each host that runs it: secrets, network filters and storage pools. */
   readonly objects: readonly HostObject[];
   /** Network disks of other tools (RBD, iSCSI, NBD, …), by their paths in the model: "rbd:pool/image". */
@@ -62,7 +57,6 @@ export function parsePlatform(xml: string): Platform {
     cpuMode: attribute(child(domain, "cpu"), "mode") ?? (child(domain, "cpu") ? "custom" : ""),
     cpu: cpuElementOf(xml),
     name: trimmedText(child(domain, "name")),
-    devices: specialDevices(child(domain, "devices")),
     objects: hostObjects(child(domain, "devices")),
     networkDisks: children(child(domain, "devices"), "disk")
       .filter((disk) => attribute(disk, "type") === "network" && !isOwnIscsiDisk(disk)).map(sourcePath)
@@ -82,21 +76,6 @@ export function parsePlatform(xml: string): Platform {
 const VDAGENT =
   "a qemu-vdagent channel, which prevents live migration; stop the VM and migrate it cold, or remove the channel " +
   "while it is off (virsh edit)";
-
-function specialDevices(devices: XmlElement | undefined): Platform["devices"] {
-  const found = [
-    ...children(devices, "graphics").map((device) => ({ kind: "graphics", type: attribute(device, "type") })),
-    ...children(devices, "video").map((device) => ({
-      kind: "video",
-      type: attribute(child(device, "model"), "type"),
-    })),
-    ...children(devices, "tpm").map((device) => ({
-      kind: "tpm",
-      type: attribute(child(device, "backend"), "type"),
-    })),
-  ];
-  return found.flatMap(({ kind, type }) => type === undefined ? [] : [{ kind, type }]);
-}
 
 function poolVolumes(devices: XmlElement | undefined): ReadonlyMap<string, PoolVolume> {
   return new Map(

@@ -10,7 +10,7 @@ export const HOST_ID_MAX = 2000;
 /** How many leases libvirt can give one guest: SANLK_MAX_RESOURCES. */
 export const GUEST_LEASES_MAX = 8;
 
-/** The custom field by which a VM does without leases: `no`. Older hosts ignore it, which is safe. */
+/** The custom field by which a VM does without leases: `no`. */
 export const LEASE_FIELD = "virtx.lease";
 
 /** The values of the setting `leases`. */

@@ -59,9 +59,6 @@ export type WithFields<Key extends string> =
   & { readonly [K in Key]: string }
   & { readonly [K in `${Key}_fields`]?: MessageFields | undefined };
 
-/** The capability of hosts that send the fields of messages, and filter them for private scopes. */
-export const FIELDS_CAPABILITY = "message_fields";
-
 const UNDECLARED: MessageFields = { subjects: [], commands: [], complete: false };
 
 /** A text with its fields. Compose it with {@link msg} or {@link joined}: a plain template drops them. */

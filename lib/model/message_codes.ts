@@ -4,7 +4,7 @@
  * message becomes part of another one, a warning or the reason of a step. Never rename a released one.
  */
 import { Message, type MessageLike } from "./message.ts";
-import { olderHeading, olderTextSays } from "./older_texts.ts";
+import { plainHeading } from "./plain_texts.ts";
 
 export type MessageCode =
   /** The definition is valid, but this host could not start it. */
@@ -53,15 +53,14 @@ export function coded(code: MessageCode, message: MessageLike): Message {
   return new Message(given.text, { ...given, codes: [...given.codes, code] });
 }
 
-/** Whether a message, or one that it embeds, has the code. It may be that of an older host. */
+/** Whether a message, or one that it embeds, has the code. */
 export function hasCode(message: MessageLike, code: MessageCode | SuggestedFlag): boolean {
-  const { text, codes } = Message.from(message);
-  return codes.includes(code) || olderTextSays(text, code);
+  return Message.from(message).codes.includes(code);
 }
 
 /** What could not be done, as in `Cannot start VM "web"`. Empty if the message does not begin with that. */
 export function headingOf({ text, heading }: Message): string {
-  return heading === undefined ? olderHeading(text) : text.slice(0, heading);
+  return heading === undefined ? plainHeading(text) : text.slice(0, heading);
 }
 
 /** A message without its heading, for a place that says itself what has failed. */

@@ -4,15 +4,15 @@ import { isUuid } from "./uuid.ts";
 
 /** What the user has to replace. */
 export const PLACEHOLDER = /^(VM|NAME|POOL\/NAME|<.*>)$/;
-/** The words with which a sentence goes on after a command. Hosts up to 0.5 end a command at these. */
+/** The words with which a sentence goes on after a command. */
 export const PROSE: readonly string[] =
   ("adds again and at can clears defines deletes does ends first for frees has is keeps lets lists " +
     "makes moves on or puts replaces sets shows takes there to drops virtx").split(" ");
 const SHELL_WORD = /^[\w/][\w@%+=:,./-]*(?<![,.:])$/;
 
-/** How a command names something: by its UUID if a shell or an older host would misread the name. */
+/** How a command names something: by its UUID if a shell or the CLI would misread the name. */
 export function operandFor<Uuid extends string | undefined>(name: string, uuid: Uuid): string | Uuid {
-  const isAmbiguous = PLACEHOLDER.test(name) || isUuid(name) || PROSE.includes(name);
+  const isAmbiguous = PLACEHOLDER.test(name) || isUuid(name);
   return SHELL_WORD.test(name) ? isAmbiguous && uuid || name : uuid;
 }
 

@@ -89,7 +89,7 @@ export const PROBLEM_CODES = {
   ca_single_holder: [
     "info",
     "Only one host holds the CA",
-    msg`Once all hosts run this version, run [virtx ca set --auto]`,
+    msg`Run [virtx ca set --auto]`,
   ],
   ca_unavailable: [
     "critical",

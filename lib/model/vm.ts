@@ -48,8 +48,8 @@ export interface Cpudef {
 
 export interface Disk {
   /**
-   * Opaque, and unique within its VM. It lasts as long as the VM has the disk, wherever that is moved. Older
-   * hosts omit it and refuse it. A request cannot choose it, except for a disk that returns from a `backup`.
+   * Opaque, and unique within its VM. It lasts as long as the VM has the disk, wherever that is moved.
+   * A request cannot choose it, except for a disk that returns from a `backup`.
    */
   readonly id?: string | undefined;
   /** The user's name for it, which files and flags call `name`. A setting. */
@@ -186,8 +186,7 @@ export interface Vmdef extends Hardware {
   /** Empty for none, "auto" if libvirt generates it, otherwise a UUID. */
   readonly genid: string;
   /**
-   * Missing unless somebody has chosen one, because earlier versions refuse a request that has it. An update
-   * without it keeps the one that the VM has, because earlier clients leave it out.
+   * Missing unless somebody has chosen one. An update without it keeps the one that the VM has.
    */
   readonly on_io_error?: IoErrorPolicy | undefined;
   /** The action of the guest's own watchdog. Missing if it has none. Otherwise as `on_io_error`. */
@@ -297,7 +296,7 @@ export interface VmInfo {
   readonly vlanid: number;
   readonly custom: readonly CustomField[];
   readonly vcpus: number;
-  /** MiB. Undefined if unknown: the prototype and earlier versions neither tell it nor pass it on. */
+  /** MiB. Undefined if unknown: the prototype neither reports it nor passes it on. */
   readonly memory?: number | undefined;
   /** Set if it is off with a managed save image, from which its next start resumes. */
   readonly managedsave?: boolean | undefined;
@@ -399,7 +398,7 @@ export interface VmBootOptions {
   readonly once?: BootDevice | undefined;
   /** The snapshot from whose memory the guest goes on. The VM must just have been reverted to it. */
   readonly snapshot?: string | undefined;
-  /** Whether it starts although the host lacks the memory. Earlier versions refuse the field. */
+  /** Whether it starts although the host lacks the memory. */
   readonly ignore_memory?: boolean | undefined;
   /** Whether the guest must not resume with more CPUs or memory than the definition, which quotas count. */
   readonly hasQuota?: boolean | undefined;
@@ -448,9 +447,9 @@ export interface VmMigrateOptions {
   readonly bandwidth: number;
   /** The number of parallel connections for memory, or 0 for a single one that is safe. */
   readonly connections: number;
-  /** Whether disks in local pools are copied to the target. Earlier versions refuse the field. */
+  /** Whether disks in local pools are copied to the target. */
   readonly copy_disks?: boolean | undefined;
-  /** Whether the target may lack the memory. Also for cold migrations. Earlier versions refuse the field. */
+  /** Whether the target may lack the memory. Also for cold migrations. */
   readonly ignore_memory?: boolean | undefined;
   /** Whether a VM that is off needs memory at the target, because it is to start there. Not in requests. */
   readonly willStart?: boolean | undefined;
@@ -521,7 +520,7 @@ export interface MigrationVerdict {
 
 /** A host's judgement of the definition of a VM. */
 export interface DefinitionVerdict {
-  /** What the VM would gain or lose. Earlier versions leave it out. */
+  /** What the VM would gain or lose. */
   readonly effects?: readonly Effect[] | undefined;
   /** UUID of the host. */
   readonly host: string;

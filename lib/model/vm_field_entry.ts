@@ -55,8 +55,6 @@ export interface FieldEntry<Value> {
   readonly isReserved?: true;
   /** A preset may have its flag. That excludes files of the client, and what only one VM can have. */
   readonly isInPresets?: true;
-  /** Older hosts would ignore it, so it is refused until all hosts have this capability. */
-  readonly requires?: { readonly capability: string; readonly what: string };
   /** How people read a value, if not as it is. */
   show?(value: Value): string;
   /** Why a value is invalid, or undefined. Rules about several fields are in validate_hardware.ts. */

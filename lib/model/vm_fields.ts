@@ -194,7 +194,6 @@ const FIELDS = {
     flag: { value: "<file>", kind: "file", summary: "cloud-init: your own document, kept secret; or none" },
     heading: "User-data",
     applies: { at: "next start", what: "its user-data" },
-    requires: { capability: "user_data", what: "user-data" },
   }),
   deletion_protection: field<boolean>({
     type: { kind: "switch", neutral: false },
@@ -222,7 +221,6 @@ const FIELDS = {
     },
     applies: { at: "once", what: "file system freezing" },
     isInPresets: true,
-    requires: { capability: "fs_freeze", what: "turning off the file system freeze" },
   }),
 };
 

@@ -11,8 +11,8 @@ export const TPM_PARTS = { "2.0": "tpm2", "1.2": "tpm12" } as const;
 const STATE_FILE = new RegExp(`^${VARIABLES_ROOT}/[0-9a-f-]{36}(?:\\.[0-9a-f-]{36}\\.(\\w+))?\\.fd$`);
 
 /**
- * The path of a copy. Directory and extension are those of UEFI variables, because hosts of 0.2.0 and 0.3.0
- * only restore and expire entries whose files are disks or variables.
+ * The path of a copy. Directory and extension are those of UEFI variables, and entries of the trash
+ * record this path.
  * @param id of the change that makes it
  */
 export function copyPath(vm: string, id: string, part: StatePart): string {

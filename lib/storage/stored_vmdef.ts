@@ -29,7 +29,7 @@ export interface StoredVm {
   readonly instance: CloudInstance | undefined;
 }
 
-/** @param value a stored definition. Earlier versions ignore its `cloud_instance` */
+/** @param value a stored definition */
 export function storedVm(value: unknown, variables: string): StoredVm | undefined {
   const def = storedVmdef(value), id = z.string().regex(/^[ -~]{1,255}$/);
   const schema = z.object({ cloud_instance: z.object({ vm: id, id, derived: id, isClone: z.boolean() }) });

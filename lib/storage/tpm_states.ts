@@ -138,7 +138,7 @@ export class TpmStates {
     );
   }
 
-  /** Whether the VM's previous host has mirrored the state. Hosts of version 0.2.0 make none. */
+  /** Whether the VM's previous host has mirrored the state. 0.2.0 has left no mirrors. */
   async isMirroredBy(host: string, tpm: Tpm | undefined): Promise<boolean> {
     const copies = await this.#withFile(tpm, (tpm) => this.#copies(tpm));
     return copies?.some((copy, at) => copy.host === host && (at === 0 || copies[0]?.host === this.host)) ??

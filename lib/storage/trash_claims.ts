@@ -58,7 +58,6 @@ export interface TrashClaimsOptions {
  * host that this process does not hold is {@link left} over from an earlier process, or could not be
  * released. A claim of another host is released if two looks, minutes apart, have found it; no host's clock
  * matters for that. Claims of an earlier version, which do not tell the host, are treated the same way.
- * Earlier versions treat all claims that way, including those of this version.
  */
 export class TrashClaims {
   readonly #o: TrashClaimsOptions;

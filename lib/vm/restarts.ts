@@ -73,7 +73,7 @@ export class Restarts {
     return (await this.#o.vmRecords.read(vm))?.value?.host;
   }
 
-  /** Whether no host has a VM any more. Earlier versions delete VMs without a look at high availability. */
+  /** Whether no host has a VM any more. virsh deletes VMs without a look at high availability. */
   async isGone(vm: string): Promise<boolean> {
     return await this.holder(vm) === undefined && (await this.#o.registry.everywhere(vm)).length === 0;
   }

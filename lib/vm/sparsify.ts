@@ -46,7 +46,7 @@ export async function sparsifyAll(
   return Math.max(0, freedMiB);
 }
 
-/** @returns false if it is in use. That is no failure: up to 0.4, all volumes were skipped. */
+/** @returns false if it is in use, which is no failure */
 async function sparsifyVolume(
   { disks }: DiskStorage,
   path: string,

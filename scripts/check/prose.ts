@@ -4,7 +4,7 @@
  * so code asks for an error's code, or for a message's (lib/model/message_codes.ts).
  */
 import * as ts from "typescript/ast";
-import { OLDER_HOSTS, OTHER_TEXTS } from "./prose_exceptions.ts";
+import { OTHER_TEXTS, PLAIN_TEXTS } from "./prose_exceptions.ts";
 
 export const READS_PROSE =
   "this depends on a message's wording; use a code (model/message_codes.ts), or, if another program wrote " +
@@ -42,7 +42,7 @@ interface Search {
 
 /** @param path of the file, relative to the project */
 export function proseDecisions(file: ts.SourceFile, path: string): readonly ts.Node[] {
-  if (OLDER_HOSTS.includes(path)) return [];
+  if (PLAIN_TEXTS.includes(path)) return [];
   const sourceOf = (node: ts.Node): string => file.text.slice(node.getStart(file), node.end);
   const constants = constantsOf(file);
   const excused = Object.values(OTHER_TEXTS).flatMap((places) => places[path.replace(/^lib\//, "")] ?? []);

@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The places that may look at the words of a text. See prose.ts. */
 
-/** These read the messages of older hosts, which send no codes or no fields at all. */
-export const OLDER_HOSTS: readonly string[] = [
-  "lib/model/older_texts.ts",
+/** These read texts that have no fields. */
+export const PLAIN_TEXTS: readonly string[] = [
+  "lib/model/plain_texts.ts",
   "lib/model/remedies/prose_commands.ts",
   "lib/model/quoted_text.ts",
   "lib/api/privacy/undeclared_terms.ts",

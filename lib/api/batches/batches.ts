@@ -69,7 +69,7 @@ export class Batches {
 
   /** Fixes the order, which later changes of the VMs then leave alone. */
   async plan(batch: Batch, sender: Pick<Requester, "principal" | "client">): Promise<BatchPlan> {
-    const requester = { ...requesterOf(sender, this.#o.access), waitsIfBusy: currentRequester().waitsIfBusy };
+    const requester = { ...requesterOf(sender), waitsIfBusy: currentRequester().waitsIfBusy };
     const source = batch.ordered ? this.ruleSources.get(batch.route) : undefined;
     const knownRule = await source?.(this.#requests(requester, this.#o.stopping));
     const turns = batch.items.map((item, index) => {
@@ -164,7 +164,7 @@ export class Batches {
 
   /** Sends requests as a batch does, for as long as the sender's token is valid. */
   inNameOf(sender: Pick<Requester, "principal" | "client">, options?: SenderOptions): SendRequest {
-    const requester = requesterOf(sender, this.#o.access);
+    const requester = requesterOf(sender);
     const send = this.#sender(requester, options);
     return (request) => {
       const objection = lostAccess(requester, this.#o.access, false);

@@ -10,28 +10,16 @@ export interface Requester {
   readonly principal: Principal | undefined;
   readonly client: string | undefined;
   readonly isLocal: boolean;
-  /** What releases up to 0.6 have in the place of the principal's login. */
-  readonly tokenId: string | undefined;
+  /** Only in a checkpoint of 0.6 or before, in the place of the principal's login. */
+  readonly tokenId?: string | undefined;
   /** See Preference. */
   readonly waitsIfBusy?: boolean | undefined;
 }
 
-export function requesterOf(
-  { principal, client }: Pick<Requester, "principal" | "client">,
-  access: Access,
-): Requester {
-  if (principal?.kind !== "user" || principal === LOCAL_USER) {
-    return { principal, client, isLocal: principal === LOCAL_USER, tokenId: undefined };
-  }
-  // A host up to 0.6 forwards only the name.
-  const login = principal.login ??
-    access?.tokens.map(toUser).find(({ name }) => name === principal.name)?.login;
-  return {
-    principal: withoutSession({ ...principal, login }),
-    client,
-    isLocal: false,
-    tokenId: login?.token,
-  };
+export function requesterOf({ principal, client }: Pick<Requester, "principal" | "client">): Requester {
+  const isLocal = principal === LOCAL_USER;
+  const hasSession = principal?.kind === "user" && !isLocal;
+  return { principal: hasSession ? withoutSession(principal) : principal, client, isLocal };
 }
 
 /** Why nothing more may begin in the requester's name, or undefined. */

@@ -61,9 +61,6 @@ const TAGS: Readonly<Record<Tag, string>> = {
   "Between hosts": "What hosts ask each other. Programs have no use for it",
 };
 
-/** Former names of schemas. Generated clients have types with these names. */
-const RENAMED: Readonly<Record<string, string>> = { DomainLook: "DomainStatus" };
-
 /** The OpenAPI 3.1 document of these operations. */
 export function documentOf(operations: readonly RouteConfig[], version: string): OpenApiDocument {
   const registry = new OpenAPIRegistry();
@@ -88,11 +85,5 @@ export function documentOf(operations: readonly RouteConfig[], version: string):
   const document = withPlainSchemas(generated as unknown as OpenApiDocument);
   const used = new Set(operationsOf(document).flatMap(({ tags }) => tags));
   const tags = Object.entries(TAGS).map(([name, description]) => ({ name, description }));
-  const schemas = { ...document.components.schemas };
-  for (const [old, name] of Object.entries(RENAMED)) {
-    const schema = schemas[name];
-    if (schema) schemas[old] = { ...schema, description: `The former name of ${name}` };
-  }
-  const components = { ...document.components, schemas };
-  return { ...document, components, tags: tags.filter(({ name }) => used.has(name)) };
+  return { ...document, tags: tags.filter(({ name }) => used.has(name)) };
 }

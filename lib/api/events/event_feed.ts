@@ -9,7 +9,6 @@ import {
 } from "../../model/access/principal.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg, safe } from "../../model/message.ts";
-import type { MessageContext } from "../privacy/message_filter.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Operations } from "../../vm/operations/operations.ts";
 import type { MemberOf } from "../lists/list_items.ts";
@@ -78,7 +77,6 @@ interface Stream {
 export class EventFeed implements Disposable {
   readonly #log = new EventLog<FeedEvent>();
   readonly #inventory: Inventory;
-  readonly #messageContext: MessageContext;
   readonly #relay: RelayLease | undefined;
   readonly #progress: ProgressWatch;
   readonly #streams = new Set<Stream>();
@@ -95,14 +93,12 @@ export class EventFeed implements Disposable {
       readonly operations: Operations;
       /** The UUID of this host. */
       readonly hostUuid: string;
-      readonly areHostsCurrent?: MessageContext["areHostsCurrent"];
       readonly watchHa?: ApiPorts["watchHa"];
       readonly relayTo?: RelayMaker | undefined;
     },
   ) {
     const events = new InventoryEvents(o);
     this.#inventory = o.inventory;
-    this.#messageContext = { areHostsCurrent: o.areHostsCurrent };
     this.#relay = o.relayTo && this.#held.use(this.#leaseOf(o.relayTo));
     this.#held.use(o.inventory.watch({
       host: (uuid, host) => this.#push(events.host(uuid, host)),
@@ -207,7 +203,7 @@ export class EventFeed implements Disposable {
     const hosts = visibleHosts(principal);
     const isPrivate = principal?.kind === "user" && privateScope(principal) !== undefined;
     return [
-      ...isPrivate ? [new PrivateEvents(principal, this.#inventory, this.#messageContext)] : [],
+      ...isPrivate ? [new PrivateEvents(principal, this.#inventory)] : [],
       ...hosts ? [new VisibleEvents(hosts, this.#inventory)] : [],
     ];
   }

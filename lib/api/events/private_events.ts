@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { User } from "../../model/access/principal.ts";
 import { isInScope, type VmScope } from "../../model/access/vm_scope.ts";
-import type { MessageContext } from "../privacy/message_filter.ts";
 import { type FeedEvent, removalJson } from "./feed_event.ts";
 import { type KnownVms, TeamView } from "../privacy/team_view.ts";
 
@@ -10,14 +9,12 @@ export class PrivateEvents {
   readonly #user: string;
   readonly #scope: VmScope;
   readonly #inventory: KnownVms;
-  readonly #context: MessageContext;
   /** The VMs that the client has in its list. */
   readonly #listed = new Set<string>();
   /** Those that were deleted since. Their last operation ends after them. */
   readonly #deleted = new Set<string>();
 
-  constructor({ name, scope = {} }: User, inventory: KnownVms, context: MessageContext = {}) {
-    this.#context = context;
+  constructor({ name, scope = {} }: User, inventory: KnownVms) {
     this.#user = name;
     this.#scope = scope;
     this.#inventory = inventory;
@@ -28,7 +25,7 @@ export class PrivateEvents {
   take(event: FeedEvent): FeedEvent | undefined {
     const { type, vm } = event;
     if (type === "vm") return this.#takeVm(event);
-    const view = new TeamView(this.#user, this.#scope, this.#inventory, this.#context);
+    const view = new TeamView(this.#user, this.#scope, this.#inventory);
     const isVisible = vm === undefined
       ? ["host", "ha", "resync"].includes(type)
       : view.hasOperation(event) || this.#wasOwn(vm);

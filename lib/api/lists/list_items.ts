@@ -17,8 +17,8 @@ export interface MemberFacts {
   readonly signer?: boolean;
   /** Set if it does not sign the definitions of its VMs, although the cluster is secure. */
   readonly unsigned?: boolean;
-  /** Set if it runs a version that ignores some records on the shared storage. */
-  readonly runs?: "prototype" | "earlier";
+  /** Set if it runs openSUSE/virtx, which ignores some records on the shared storage. */
+  readonly runs?: "prototype";
 }
 
 export type MemberOf = (host: string) => MemberFacts;

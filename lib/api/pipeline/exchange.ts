@@ -73,7 +73,7 @@ export interface Sender {
   readonly fromHost: boolean;
   /** The number of this host's access list when the request arrived. */
   readonly listNumber?: number | undefined;
-  /** What a forwarding host has checked. Hosts up to 0.6 do not say. */
+  /** What a forwarding host has checked. */
   readonly forwarded?: ForwardedLogin | undefined;
 }
 

@@ -5,7 +5,7 @@ import { BodyBudget } from "../../http/body_budget.ts";
 import { HttpError } from "../../http/problem.ts";
 import type { WebSocketClient } from "../../http/websocket_client.ts";
 import { VirtxError } from "../../model/error.ts";
-import { type MessageLike, msg, safe, withFields } from "../../model/message.ts";
+import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { newIdOfHost } from "../../model/cluster/host_id.ts";
 import { maySee } from "../../model/access/principal.ts";
 import { inBackground } from "../../std/background.ts";
@@ -65,13 +65,7 @@ export class Forwarder {
    * @throws VirtxError host_unavailable if the host is not active, or fails before it answers; unreachable;
    * timeout; denied if the user may see nothing of the host
    */
-  async send(uuid: string, request: ForwardedRequest): Promise<ForwardedAnswer> {
-    const answer = await this.#sendOnce(uuid, request);
-    // A program repeats the IDs that it has read from a newer host. An older one refuses before it acts.
-    return refusesIds(answer) ? await this.#sendOnce(uuid, withoutIds(request)) : answer;
-  }
-
-  async #sendOnce(uuid: string, asked: ForwardedRequest): Promise<ForwardedAnswer> {
+  async send(uuid: string, asked: ForwardedRequest): Promise<ForwardedAnswer> {
     const { exchange, timeoutClass, tracked } = asked;
     requireVisible(exchange, uuid);
     const what = purposeOf(exchange, this.#o.inventory);
@@ -100,8 +94,7 @@ export class Forwarder {
           signal: exchange.readsOnly ? AbortSignal.any([signal, exchange.request.signal]) : signal,
           what: msg`Cannot ${what}: ${described(peer)}`,
         },
-        async (response) =>
-          withUpgradeAdvice(await readForwardedAnswer(response, peer, this.#budget), peer, what),
+        (response) => readForwardedAnswer(response, peer, this.#budget),
       );
     } catch (error) {
       // The operation may have begun there. Its id is how the client can find out.
@@ -185,24 +178,6 @@ export class Forwarder {
 function requireVisible({ principal }: Pick<Exchange, "principal">, host: string): void {
   if (maySee(principal, host)) return;
   throw new VirtxError("denied", msg`This is not allowed: your token is not for host ${host}`);
-}
-
-/** This host knows the path, so the other one is older. The code stays, since clients fall back on it. */
-function withUpgradeAdvice(answer: ForwardedAnswer, { name }: Peer, what: MessageLike): ForwardedAnswer {
-  if (answer.status !== 404) return answer;
-  const problem = Object(parseIfJson(new TextDecoder().decode(answer.bytes)));
-  if (problem.code !== "no_such_path") return answer;
-  const detail = msg`Cannot ${what}: host "${name}" needs an upgrade for that`;
-  return {
-    ...answer,
-    bytes: new TextEncoder().encode(JSON.stringify({ ...problem, ...withFields("detail", detail) })),
-  };
-}
-
-function refusesIds({ status, bytes }: ForwardedAnswer): boolean {
-  if (status !== 400) return false;
-  const { errors } = Object(parseIfJson(new TextDecoder().decode(bytes)));
-  return Array.isArray(errors) && errors.some((issue) => /^vmdef\..*\.id$/.test(issue?.field));
 }
 
 function withoutIds(request: ForwardedRequest): ForwardedRequest {

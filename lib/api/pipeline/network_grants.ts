@@ -27,8 +27,8 @@ interface NetworkGrantsOptions {
   readonly networks: NetworkPermissions | undefined;
   readonly storage: Responsive | undefined;
   readonly access: Pick<AccessControl, "teams" | "tokens" | "oidc"> | undefined;
-  /** The names of the hosts that know no grants. */
-  readonly olderHosts: () => readonly string[];
+  /** The names of the hosts that are not secured yet, and so enforce no grants. */
+  readonly unsecuredHosts: () => readonly string[];
 }
 
 /** Decides what scoped users may connect VMs to. TokenGuard brings every definition of theirs here. */
@@ -84,12 +84,11 @@ export class NetworkGrants {
     const granted = (kind: "networks" | "firewalls"): readonly string[] => [
       ...new Set(scopes.flatMap((scope) => scope?.[kind] ?? [])),
     ];
-    // They would reject the user, and erase it from the access list at their next change.
-    const [older] = this.o.olderHosts();
-    if (older !== undefined) {
+    const [unsecured] = this.o.unsecuredHosts();
+    if (unsecured !== undefined) {
       throw new VirtxError(
         "conflict",
-        msg`Cannot restrict networks or allow file restores until host "${older}" is upgraded`,
+        msg`Cannot restrict networks or allow file restores until host "${unsecured}" is secured`,
       );
     }
     for (const name of granted("networks").filter((grant) => NETWORK_NAME.test(grant))) {

@@ -18,7 +18,6 @@ import type { NetworkPermissions } from "./feature_ports.ts";
 import { onStorage } from "./on_storage.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
 import type { User } from "../../model/access/principal.ts";
-import type { MessageContext } from "../privacy/message_filter.ts";
 
 /**
  * The one place that hides other VMs from users with a private scope. It wraps everything else that a request
@@ -29,7 +28,6 @@ export class PrivacyGuard {
   readonly #unsure: Unsure;
   readonly #networks: NetworkPermissions | undefined;
   readonly #storage: Responsive;
-  readonly #areHostsCurrent: MessageContext["areHostsCurrent"];
 
   constructor(
     o: {
@@ -37,14 +35,12 @@ export class PrivacyGuard {
       readonly unsure: Unsure;
       readonly networks?: NetworkPermissions | undefined;
       readonly storage?: Responsive | undefined;
-      readonly areHostsCurrent?: MessageContext["areHostsCurrent"];
     },
   ) {
     this.#inventory = o.inventory;
     this.#unsure = o.unsure;
     this.#networks = o.networks;
     this.#storage = o.storage ?? ALWAYS_RESPONSIVE;
-    this.#areHostsCurrent = o.areHostsCurrent;
   }
 
   /**
@@ -62,7 +58,7 @@ export class PrivacyGuard {
     },
     handler: () => Response | Promise<Response>,
   ): Response | Promise<Response> {
-    const context = { request: [uuid, name, query, body], uuid, areHostsCurrent: this.#areHostsCurrent };
+    const context = { request: [uuid, name, query, body], uuid };
     const view = TeamView.of(exchange.principal, this.#inventory, context);
     if (view === undefined) return handler();
     const rule = PRIVACY_RULES.get(operation.id) ?? (operation.access === "public" ? {} : undefined);

@@ -2,7 +2,6 @@
 import { HEADERS } from "../../http/headers.ts";
 import { PROBLEM_JSON } from "../../http/problem.ts";
 import { respond } from "../../http/respond.ts";
-import { withProseCommands } from "../../model/remedies/prose_commands.ts";
 import { refusedVm, remediesFor, suggestionsIn } from "../../model/remedies/suggestions.ts";
 import { messageAt } from "../../model/message.ts";
 import { parseIfJson } from "../../std/json.ts";
@@ -14,28 +13,26 @@ const PATH_SUBJECT = /^\/(vms|replicas|hosts)\/([0-9a-f-]{36})(?:\/|$)/;
 
 /**
  * Adds its remedies to a refusal. Only the host that the user has asked does so, after the privacy filter:
- * they then reveal nothing that the message hides, and the refusals of earlier versions get them too.
+ * they then reveal nothing that the message hides.
  */
 export function withRemedies(
   exchange: Exchange,
   response: Response | Promise<Response>,
-  areHostsCurrent: () => boolean,
 ): Response | Promise<Response> {
   if (response instanceof Promise) {
-    return response.then((ready) => withRemedies(exchange, ready, areHostsCurrent));
+    return response.then((ready) => withRemedies(exchange, ready));
   }
   if (response.status < 400) return response;
   const { failure } = exchange;
-  if (failure && errorDetail(failure).commands.length === 0 && areHostsCurrent()) return response;
+  if (failure && errorDetail(failure).commands.length === 0) return response;
   const isRefusal = response.headers.get("content-type") === PROBLEM_JSON && response.body !== null;
   const isForUser = exchange.principal !== undefined && hostHeader(exchange, HEADERS.loop) === null;
-  return isRefusal && isForUser ? extended(exchange, response, areHostsCurrent()) : response;
+  return isRefusal && isForUser ? extended(exchange, response) : response;
 }
 
 async function extended(
   { request, principal }: Exchange,
   response: Response,
-  areHostsCurrent: boolean,
 ): Promise<Response> {
   const text = await response.text();
   const problem = parseIfJson(text);
@@ -46,8 +43,7 @@ async function extended(
     : collection === "hosts"
     ? { kind: "host", name: uuid, uuid }
     : refusedVm(detail, uuid);
-  const message = areHostsCurrent ? detail : withProseCommands(detail, subject && [subject.name]);
-  const remedies = principal ? remediesFor(roleOf(principal), suggestionsIn(message, subject)) : [];
+  const remedies = principal ? remediesFor(roleOf(principal), suggestionsIn(detail, subject)) : [];
   const body = remedies.length > 0 ? JSON.stringify({ ...Object(problem), remedies }) : text;
   const answer = respond(response.status, body, PROBLEM_JSON);
   for (const [name, value] of response.headers) {

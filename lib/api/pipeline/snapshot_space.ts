@@ -85,7 +85,6 @@ export class SnapshotSpace {
   async next(vm: VmEntry, def: Vmdef, { memory, exclude }: SnapshotOptions): Promise<number> {
     const disks = allDisks(def).filter((disk) => isWritten(disk) && !exclude.includes(disk.path));
     this.#current.delete(vm);
-    // Hosts up to 0.3 do not tell what was written.
     const { written = Infinity } = await this.#read(vm);
     const files = Math.min(written, sizeOf(disks.filter((disk) => !isOnCeph(disk))));
     return files + sizeOf(disks.filter(isOnCeph)) + (memory ? def.memory.total : 0);

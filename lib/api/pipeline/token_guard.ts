@@ -2,7 +2,6 @@
 import type * as z from "zod";
 import type { VmEntry } from "../../cluster/inventory/inventory.ts";
 import { addWarning } from "../../http/warning.ts";
-import type { CompatVersion } from "../../model/compat.ts";
 import { isHostFile } from "../../model/storage/disk_ref.ts";
 import { parseBackupId } from "../../model/storage/backup.ts";
 import { DiskDevice } from "../../model/enums.ts";
@@ -48,7 +47,7 @@ import {
   withScopeField,
   withScopeFieldInCustom,
 } from "./token_scope.ts";
-import { inOva, isEnvironmentFile, isImportedCd, isImportedFile } from "../../model/storage/ova.ts";
+import { inOva, isEnvironmentFile, isImportedCd } from "../../model/storage/ova.ts";
 import { uploadsOf } from "../../storage/images/uploads.ts";
 import type { NetworkGrants } from "./network_grants.ts";
 import { withoutNics } from "../../model/definition/without_nics.ts";
@@ -67,11 +66,6 @@ export interface TokenGuardOptions
   /** The teams, and the tokens and groups whose own scopes select VMs. */
   readonly teams: () => readonly User[];
   readonly countsSnapshots: (holder: QuotaHolder) => boolean;
-  /**
-   * With 0.2, files that nobody owns are open to scoped tokens, and only managed disks count for quotas. With
-   * 0.2 and 0.3, no quota counts snapshots.
-   */
-  readonly compat?: CompatVersion | null | undefined;
 }
 
 /** A disk that a backup or the trash has recorded at this time, in UTC milliseconds. */
@@ -114,10 +108,7 @@ export class TokenGuard {
       isRunning: options.isRunning,
       ownersOf: options.ownersOf,
       teamClaims: options.teamClaims,
-      countsOnlyManaged: options.compat === "0.2",
-      countsSnapshots: options.compat === "0.2" || options.compat === "0.3"
-        ? undefined
-        : options.countsSnapshots,
+      countsSnapshots: options.countsSnapshots,
       sizeMiB: async (path) => await this.#ask((data) => data.sizeMiB(path)) ?? 0,
       transferred: async (owners) => await this.#ask((data) => data.transferred(owners)) ?? new Map(),
       backupsMiB: async (scope) =>
@@ -435,10 +426,6 @@ export class TokenGuard {
       const owner = await this.#ask((data) => data.disk(path, host));
       if (owner && isDiskInScope(owner, scope)) {
         sizes.set(path, owner.sizeMiB);
-        continue;
-      }
-      if (this.#o.compat === "0.2" && !owner && !isImportedFile(path)) {
-        sizes.set(path, 0); // so that it is measured
         continue;
       }
       const offers = isWritten(disk) || isEnvironmentFile(path)

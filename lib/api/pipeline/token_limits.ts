@@ -53,10 +53,8 @@ export interface TokenLimitsOptions {
   /** Reads a definition, with the sizes of its disks. */
   readonly definitionOf: (vm: VmEntry) => Promise<Vmdef>;
   readonly snapshotsOf: SnapshotReader;
-  /** Whether unmanaged and detached disks are free, as in 0.2. */
-  readonly countsOnlyManaged?: boolean | undefined;
-  /** Whether a disk quota counts snapshots. Without it none does, as up to 0.3. */
-  readonly countsSnapshots: ((holder: QuotaHolder) => boolean) | undefined;
+  /** Whether a disk quota counts snapshots. One that 0.3 has stored does not. */
+  readonly countsSnapshots: (holder: QuotaHolder) => boolean;
   /** The virtual size of a disk, or 0 if this host does not find it. */
   readonly sizeMiB: (path: string) => Promise<number>;
   readonly ownersOf: OwnersOf;
@@ -65,7 +63,7 @@ export interface TokenLimitsOptions {
   readonly transferred: (owners: Owners) => Promise<ReadonlyMap<string, number>>;
   /** The size of the backups that were charged to a scope. */
   readonly backupsMiB: (scope: VmScope) => Promise<number>;
-  /** Whether the host of a VM can charge a backup to a quota. Up to 0.4, none can. */
+  /** Whether the host of a VM can charge a backup to a quota. Only a secured one can. */
   readonly chargesBackups: (vm: string) => boolean;
   /** False also if the operation's host does not answer, so that it does not stop the team. */
   readonly isRunning: (operation: string) => Promise<boolean>;
@@ -129,9 +127,6 @@ export class TokenLimits {
   readonly #backups = new WeakMap<VmAmounts, number>();
   /** An entry is replaced when the definition of its VM changes. */
   readonly #definitions = new WeakMap<VmEntry, Vmdef>();
-  /** Only CDs and shared read-only disks are free. */
-  readonly #isCounted = (disk: Disk): boolean =>
-    disk.man === DiskManagement.managed || isWritten(disk) && !this.#o.countsOnlyManaged;
 
   constructor(options: TokenLimitsOptions) {
     this.#o = options;
@@ -203,8 +198,7 @@ export class TokenLimits {
     const moved = transfer?.(input) ?? {};
     if (scope.limits?.disk !== undefined) {
       if (snapshot && scope.ignoresSnapshots) {
-        const remedy = "; it does once an administrator has changed that limit";
-        throw uncounted("a snapshot", this.#o.countsSnapshots ? remedy : "");
+        throw uncounted("a snapshot", "; it does once an administrator has changed that limit");
       }
       if (snapshot) {
         return admitting(async (scope) => ({
@@ -217,7 +211,7 @@ export class TokenLimits {
         }));
       }
       if (backsUp) {
-        if (!this.#o.chargesBackups(uuid)) throw uncounted("a backup", " until the VM's host is upgraded");
+        if (!this.#o.chargesBackups(uuid)) throw uncounted("a backup", " until the VM's host is secured");
         // Only the VM's host can tell how large the backup will be.
         const backUp = (quotaMiB: number): Response | Promise<Response> => {
           exchange.backupQuotaMiB = quotaMiB;
@@ -269,7 +263,7 @@ export class TokenLimits {
     const isLimited = holder.scope?.limits?.disk !== undefined;
     return {
       ...holder.scope,
-      ignoresSnapshots: isLimited && !this.#o.countsSnapshots?.(holder),
+      ignoresSnapshots: isLimited && !this.#o.countsSnapshots(holder),
       owners: this.#o.ownersOf(holder),
       claims: this.#claims.local(holder.name),
     };
@@ -326,7 +320,7 @@ export class TokenLimits {
   /** The meter: the MiB of a scope's disks, attached or not, and of their snapshots and backups. */
   async #space(scope: LimitedScope, mayBeOld: boolean, known?: Definitions) {
     const definitions = known ?? await this.#read(this.#vmsIn(scope), mayBeOld, scope.limits ?? {});
-    const left = this.#o.countsOnlyManaged ? [] : await this.#o.ownedDisks(scope);
+    const left = await this.#o.ownedDisks(scope);
     const scopeDisks = this.#disksOf(definitions, new Map(left.map(({ path, sizeMiB }) => [path, sizeMiB])));
     const { attached, detached } = diskUse(scopeDisks);
     return {
@@ -344,15 +338,13 @@ export class TokenLimits {
   }
 
   #disksOf(definitions: Definitions, left: DiskSizes = new Map()): ScopeDisks {
-    const attached = definitions.entries().map(([vm, def]) =>
-      [vm.uuid, sizesOf(this.#isCounted, def)] as const
-    );
+    const attached = definitions.entries().map(([vm, def]) => [vm.uuid, sizesOf(def)] as const);
     return { attached: new Map(attached), left };
   }
 
   /** What the changes under way add to the disks of these VMs, or make for new ones. */
   #claimedDisksMiB({ claims }: LimitedScope, definitions: ReadonlyMap<VmEntry, Vmdef>): number {
-    const has = new Map(definitions.entries().map(([vm, def]) => [vm.uuid, amountsOf(this.#isCounted, def)]));
+    const has = new Map(definitions.entries().map(([vm, def]) => [vm.uuid, amountsOf(def)]));
     const total = (amounts: ReadonlyMap<string, Amounts>): number =>
       sum(amounts.values().map(({ disk }) => disk));
     return total(withClaims(has, claims)) - total(has);
@@ -400,7 +392,7 @@ export class TokenLimits {
       : new Map<VmEntry, Vmdef>();
     const has = (vm: VmEntry): Amounts => {
       const known = definitions.get(vm);
-      return { ...NOTHING, ...known && amountsOf(this.#isCounted, known), vms: 1, vcpus: vm.vcpus };
+      return { ...NOTHING, ...known && amountsOf(known), vms: 1, vcpus: vm.vcpus };
     };
     const changed = vms.find((vm) => vm.uuid === uuid);
     const rule = definition && !isRestored ? backupRuleOf(definition.custom) : undefined;
@@ -409,9 +401,7 @@ export class TokenLimits {
       throw uncounted("scheduled backups", "; back up on demand, or ask an administrator for a backup job");
     }
     const before = changed ? has(changed) : NOTHING;
-    const after = definition
-      ? amountsOf(this.#isCounted, definition, changed && definitions.get(changed))
-      : before;
+    const after = definition ? amountsOf(definition, changed && definitions.get(changed)) : before;
     // A guest can keep what it has, and the definition would no longer count that.
     const kept = (["vcpus", "memory"] as const).find((what) =>
       limits[what] !== undefined && after[what] < before[what]
@@ -453,10 +443,8 @@ export class TokenLimits {
     const { uuid, def, moved, deletesStorage, replaced = [], snapshotsMiB = 0 } = change;
     const { scopeDisks, disks, detached, snapshots, backups } = await this.#space(scope, false, definitions);
     const [vm, old] = definitions.entries().find(([vm]) => vm.uuid === uuid) ?? [];
-    const sizes = sizesOf(this.#isCounted, def, old);
-    const leaving = (old ? allDisks(old) : []).filter((disk) =>
-      this.#isCounted(disk) && !sizes.has(disk.path)
-    );
+    const sizes = sizesOf(def, old);
+    const leaving = (old ? allDisks(old) : []).filter((disk) => isCounted(disk) && !sizes.has(disk.path));
     // Snapshots follow a disk that moves, and end with a VM that is replaced.
     const isMoved = ({ path }: Disk): boolean =>
       allDisks(def).some((disk) => disk.source === path && !disk.backup);
@@ -464,9 +452,8 @@ export class TokenLimits {
       ? await this.#snapshots.retaining(vm, leaving.filter((disk) => !isMoved(disk)))
       : { paths: [], sizeMiB: 0 };
     const isFreed = (disk: Disk): boolean =>
-      this.#o.countsOnlyManaged ||
       ownsStorage(disk) && (deletesStorage || replaced.includes(disk.path)) &&
-        !retained.paths.includes(disk.path);
+      !retained.paths.includes(disk.path);
     const before = diskUse(scopeDisks);
     const after = diskUse(
       withVmDisks(scopeDisks, uuid, sizes, leaving.filter(isFreed).map(({ path }) => path)),
@@ -488,7 +475,7 @@ export class TokenLimits {
   async #measured(def: Vmdef, recorded: ReadonlyMap<string, number> = new Map()): Promise<Vmdef> {
     const measure = async (disk: Disk): Promise<Disk> => {
       const { path, size } = disk;
-      if (!this.#isCounted(disk) || (size > 0 && !recorded.has(path))) return disk;
+      if (!isCounted(disk) || (size > 0 && !recorded.has(path))) return disk;
       return { ...disk, size: Math.max(size, recorded.get(path) ?? 0, await this.#o.sizeMiB(path)) };
     };
     const [osdisk = def.osdisk, ...disks] = await Promise.all(allDisks(def).map(measure));
@@ -497,7 +484,7 @@ export class TokenLimits {
 
   /** A size is 0 if it cannot be read now. */
   #isSized(def: Vmdef): boolean {
-    return allDisks(def).filter(this.#isCounted).every(({ size }) => size > 0);
+    return allDisks(def).filter(isCounted).every(({ size }) => size > 0);
   }
 
   async #read(
@@ -541,7 +528,12 @@ function requireRoom({ limits }: VmScope, requested: number, used: Readonly<Reco
   );
 }
 
-function uncounted(what: string, remedy = ""): VirtxError {
+/** Only CDs and shared read-only disks are free. */
+function isCounted(disk: Disk): boolean {
+  return disk.man === DiskManagement.managed || isWritten(disk);
+}
+
+function uncounted(what: string, remedy: string): VirtxError {
   const why = msg`your token has a disk quota, and ${safe(what)} would not count towards it${safe(remedy)}`;
   return new VirtxError("limit_exceeded", msg`This is not allowed: ${why}`);
 }
@@ -562,18 +554,18 @@ function largest(one: Amounts, two: Amounts): Amounts {
 }
 
 /** @param before the definition so far, for the sizes of disks that the new one does not state */
-function sizesOf(isCounted: (disk: Disk) => boolean, definition: Vmdef, before?: Vmdef): DiskSizes {
+function sizesOf(definition: Vmdef, before?: Vmdef): DiskSizes {
   const earlier = new Map(before && allDisks(before).map(({ path, size }) => [path, size]));
   const disks = allDisks(definition).filter(isCounted);
   return new Map(disks.map(({ path, size }) => [path, Math.max(size, earlier.get(path) ?? 0)]));
 }
 
 /** @param before see {@link sizesOf} */
-function amountsOf(isCounted: (disk: Disk) => boolean, definition: Vmdef, before?: Vmdef): Amounts {
+function amountsOf(definition: Vmdef, before?: Vmdef): Amounts {
   return {
     vms: 1,
     vcpus: vcpus(definition.cpudef),
     memory: definition.memory.total,
-    disk: totalMiB(sizesOf(isCounted, definition, before)),
+    disk: totalMiB(sizesOf(definition, before)),
   };
 }

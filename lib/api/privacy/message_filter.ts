@@ -7,7 +7,7 @@
  * one of the team's VMs, or a host. The names of other teams' VMs play no part in that: a VM called "staging"
  * would then change what the team reads about its own snapshot of that name.
  *
- * Hosts up to 0.5 send no fields. While the cluster has one, a message without fields is screened for names.
+ * A message without fields, such as one that an early release has stored, is one undeclared part.
  */
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isInScope, type VmScope } from "../../model/access/vm_scope.ts";
@@ -22,7 +22,7 @@ import {
 } from "../../model/message.ts";
 import { type Term, termsIn } from "./undeclared_terms.ts";
 import { hasCode, headingOf } from "../../model/message_codes.ts";
-import { olderHeading, olderTextMentionsName, olderTextSays } from "../../model/older_texts.ts";
+import { plainHeading, saysNoSuchVm } from "../../model/plain_texts.ts";
 
 /** What a filter needs to know beyond the user. */
 export interface MessageContext {
@@ -30,16 +30,12 @@ export interface MessageContext {
   readonly request?: unknown;
   /** The UUID in the request's path. */
   readonly uuid?: string | undefined;
-  /** Whether all hosts send the fields of their messages. By default some may not. */
-  readonly areHostsCurrent?: (() => boolean) | undefined;
 }
 
 /** Fields with text that users or guests have written, rather than virtxd. */
 const USER_TEXT = new Set(["vmdef", "def", "custom", "customs", "description"]);
 /** Fields with messages, whether or not they have declared anything. */
 const MESSAGE_KEY = /^(detail|message|reason|remedy|warnings?|next|problems?|obstacles)$/;
-/** Fields that describe a step or a state of the object that has them. Hosts up to 0.5 name VMs there too. */
-const DESCRIPTION_KEY = /^(why|what|waitsfor)$/;
 /** These describe hosts, pools or a team's own backup. A text in them is data unless it has fields. */
 const DESCRIPTIONS = /^(conditions|cordon|freeze|hosts|missing|test|unrestorable)$/;
 const UUIDS = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
@@ -61,17 +57,13 @@ interface Known {
   readonly isDescription?: boolean;
 }
 
-const NOTHING: Known = { has: () => false, isAboutOwnVm: false };
-
 /** It caches names, so it serves one request or event. */
 export class MessageFilter {
   readonly #user: string;
   readonly #scope: VmScope;
   readonly #inventory: Pick<Inventory, "vm" | "vms" | "hosts">;
-  readonly #context: MessageContext;
   /** Whether each name is that of a host or of one of the user's VMs. */
   #names: Map<string, boolean> | undefined;
-  #hostsAreCurrent: boolean | undefined;
   #requested: ReadonlySet<string> | undefined;
   readonly #ofRequest: Known;
 
@@ -84,7 +76,6 @@ export class MessageFilter {
     this.#user = user;
     this.#scope = scope;
     this.#inventory = inventory;
-    this.#context = context;
     this.#ofRequest = {
       has: (term) => (this.#requested ??= new Set(stringsIn(context.request))).has(term),
       isAboutOwnVm: this.#isOwnVm(context.uuid ?? "") === true,
@@ -142,9 +133,8 @@ export class MessageFilter {
     const isMessage = MESSAGE_KEY.test(key);
     if (message.fields || isMessage && !known.isDescription) return this.replacementFor(message, known);
     // Other texts, such as the model of a CPU, are data. As a safety net, they must not name another VM.
-    const replacement = this.#screened(message, known);
-    const isStrict = isMessage || DESCRIPTION_KEY.test(key) && !this.#areHostsCurrent();
-    return isStrict || !replacement?.endsWith(UNDECLARED) ? replacement : undefined;
+    const replacement = this.#screened(message.text, known);
+    return isMessage || !replacement?.endsWith(UNDECLARED) ? replacement : undefined;
   }
 
   /** What the user reads instead of a message, or undefined if it may be shown. */
@@ -167,7 +157,6 @@ export class MessageFilter {
   #judged(message: Message, known: Known): string | undefined {
     const { text, subjects, undeclared } = message;
     if (text === "") return undefined;
-    if (message.fields === undefined && !this.#areHostsCurrent()) return this.#screened(message, known);
     const heading = headingOf(message);
     const missing = missingVmOf(message);
     const foreign = subjects.filter((subject) =>
@@ -197,15 +186,14 @@ export class MessageFilter {
       part.split(SEPARATOR).every((item) => isName(item.replace(/^"(.*)"$/, "$1")));
   }
 
-  /** {@link replacementFor} a text without fields, by what looks like a name in it. */
-  #screened({ text }: Message, known: Known): string | undefined {
-    if (olderTextSays(text, "no_such_vm")) return undefined;
-    const heading = olderHeading(text);
-    const placeholder = this.#undeclaredIn(text, heading, known);
-    if (placeholder === undefined) return undefined;
-    const reason = placeholder === OTHER_VM && olderTextMentionsName(text) ? NAME_TAKEN : placeholder;
+  /** {@link replacementFor} a text that is data, by what looks like a name in it. */
+  #screened(text: string, known: Known): string | undefined {
+    if (saysNoSuchVm(text)) return undefined;
+    const heading = plainHeading(text);
+    const reason = this.#undeclaredIn(text, heading, known);
+    if (reason === undefined) return undefined;
     const isHeadingSafe = heading !== "" && heading !== text &&
-      this.#undeclaredIn(heading, heading, reason === NAME_TAKEN ? NOTHING : known) === undefined;
+      this.#undeclaredIn(heading, heading, known) === undefined;
     return isHeadingSafe ? `${heading}: ${reason}` : reason;
   }
 
@@ -225,15 +213,11 @@ export class MessageFilter {
     if (Array.from(text.matchAll(UUIDS)).some(([uuid]) => this.#isOwnVm(uuid) === false)) return OTHER_VM;
     const terms = [...termsIn(text)];
     const inHeading = terms.filter(({ index }) => index < heading.length);
-    const isGiven = known.has;
     const isRepeated = (term: string): boolean =>
-      isGiven(term) || inHeading.some(({ text }) => text === term);
-    const isOtherVm = ({ kind, text, index }: Term): boolean => {
-      if (index < heading.length && isGiven(text)) return false;
-      if (kind === "vm") return !(this.#isOwnVm(text) ?? this.#isOwnName(text) ?? isRepeated(text));
-      // Hosts up to 0.5 also list VMs as bare words, which can only be recognised by their names.
-      return !isGiven(text) && !this.#areHostsCurrent() && this.#isOwnName(text) === false;
-    };
+      known.has(term) || inHeading.some(({ text }) => text === term);
+    const isOtherVm = ({ kind, text, index }: Term): boolean =>
+      kind === "vm" && !(index < heading.length && known.has(text)) &&
+      !(this.#isOwnVm(text) ?? this.#isOwnName(text) ?? isRepeated(text));
     if (terms.some(isOtherVm)) return OTHER_VM;
     // The inventory does not have the paths of disks. A message about one VM has that VM's.
     const isAboutOwnVm = known.isAboutOwnVm ||
@@ -244,10 +228,6 @@ export class MessageFilter {
           !stemsOf(text).some((stem) => isRepeated(stem) || this.#isOwnName(stem))
         : kind === "unknown" && !isRepeated(text) && text !== this.#user && !this.#isOwnName(text);
     return terms.some(isUnknown) ? UNDECLARED : undefined;
-  }
-
-  #areHostsCurrent(): boolean {
-    return this.#hostsAreCurrent ??= this.#context.areHostsCurrent?.() ?? false;
   }
 
   /** Undefined if no VM has this UUID. */

@@ -8,9 +8,8 @@ export interface Term {
    * - `vm`: the text calls it a VM.
    * - `unknown`: a name, and the text does not say of what.
    * - `path`: that of a disk image, which is usually named after its VM.
-   * - `word`: a word that is hardly English or a number.
    */
-  readonly kind: "vm" | "unknown" | "path" | "word";
+  readonly kind: "vm" | "unknown" | "path";
   readonly text: string;
   readonly index: number;
 }
@@ -41,7 +40,6 @@ const KEYWORD = /^(auto|none|snapshot|pvmove|value|lost|write|consistent read|[^
 const DISK_IMAGE = /\.(qcow2|raw|img|vmdk)$/;
 /** The files in an appliance. */
 const FILE_NAME = /\.(qcow2|raw|img|vmdk|vhdx?|vdi|iso|ova|ovf|vmx|mf|conf|nvram|gz)$/;
-const LIKE_A_NAME = /[a-z].*[\d_.-]|[\d_.-].*[a-z]/i;
 /** The longest label that is looked for before a term. */
 const LABEL_MAX = 16;
 
@@ -69,5 +67,5 @@ function kindOf(
   }
   if (isQuoted && BEFORE_QUOTED_VM.test(before)) return "vm";
   if (isOurs && !isOtherThing && !KEYWORD.test(text) && !FILE_NAME.test(text)) return "unknown";
-  return isQuoted || LIKE_A_NAME.test(text) ? "word" : undefined;
+  return undefined;
 }

@@ -30,7 +30,7 @@ interface CordonServices {
 
 /** Operations that close a host to new VMs, and open it again. Any host answers them. */
 export function addCordonOperations(
-  { endpoints, inventory, peerOf, hostUuid, clock }: CordonServices,
+  { endpoints, inventory, peerOf, clock }: CordonServices,
   { hostSettings }: SchedulingUseCases,
 ): void {
   const shared = {
@@ -44,8 +44,7 @@ export function addCordonOperations(
     if (name === undefined) throw unknownHost(msg`${safe(verb)} host ${host}`);
     return name;
   };
-  const ignoresCordons = (host: string): boolean =>
-    host !== hostUuid && peerOf(host)?.capabilities.has("cordon") === false;
+  const isPrototype = (host: string): boolean => peerOf(host)?.prototype ?? false;
   const store = (host: string, cordon: Cordon | undefined, mode: Mode): Promise<HostSettings> =>
     endpoints.onStorage(
       msg`change the settings of a host`,
@@ -62,19 +61,17 @@ export function addCordonOperations(
     body: { schema: CordonOptionsSchema, optional: true, example: { reason: "to be retired" } },
   }, async ({ uuid, body: { reason } }, mode, by) => {
     const name = nameOf(uuid, "cordon");
-    if (ignoresCordons(uuid)) {
+    if (isPrototype(uuid)) {
       throw new VirtxError(
         "conflict",
-        msg`Cannot cordon host "${
-          mention.host(name, uuid)
-        }": it runs an earlier version or openSUSE/virtx; upgrade it first`,
+        msg`Cannot cordon host "${mention.host(name, uuid)}": it runs openSUSE/virtx, which knows no cordons`,
       );
     }
     await store(uuid, { reason, by, since: clock() }, mode);
-    const older = [...inventory.hosts()].filter(({ uuid }) => ignoresCordons(uuid));
-    if (older.length === 0) return undefined;
-    const names = listed(older.map(({ def }) => def.name).sort());
-    return `requests to ${names} may still choose host "${name}", because earlier versions know no cordons`;
+    const prototypes = [...inventory.hosts()].filter(({ uuid }) => isPrototype(uuid));
+    if (prototypes.length === 0) return undefined;
+    const names = listed(prototypes.map(({ def }) => def.name).sort());
+    return `requests to ${names} may still choose host "${name}", because openSUSE/virtx knows no cordons`;
   });
 
   addObjectChange(endpoints, {

@@ -62,7 +62,7 @@ export function addEventOperations(endpoints: Endpoints, feed: EventFeed): void 
   }, async ({ query: { types = EVENT_TYPES, vm, fields }, request: { headers }, exchange }) => {
     const isOwn = hostHeader(exchange, HEADERS.loop) !== null;
     const filter = { types: new Set(types), vm, isOwn, isFull: fields === "full" };
-    // Hosts do not ask for progress, because earlier versions would refuse the request.
+    // Hosts get progress without asking for it.
     if (isOwn) filter.types.add("progress");
     const onOpen = (stream: OpenStream): void => void (exchange.stream = stream);
     const to = { client: exchange.connection.client(), principal: exchange.principal, onOpen };

@@ -11,7 +11,6 @@ import {
 import * as z from "../../wire/zod.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { isInScope } from "../../model/access/vm_scope.ts";
-import { withProseCommands } from "../../model/remedies/prose_commands.ts";
 import { remediesFor, suggestionsIn } from "../../model/remedies/suggestions.ts";
 import { messageAt } from "../../model/message.ts";
 import { roleOf } from "../pipeline/authorization.ts";
@@ -28,7 +27,6 @@ export function addProblemOperations(
   endpoints: Endpoints,
   problems: ProblemUseCases,
   inventory: KnownVms,
-  areHostsCurrent: () => boolean,
 ): void {
   endpoints.add({
     id: "ProblemList",
@@ -43,13 +41,10 @@ export function addProblemOperations(
     answers: { 200: { description: "The worst first", schema: ListSchema } },
   }, async ({ exchange: { principal } }) => {
     const items = await problems.list(), visible = visibleHosts(principal);
-    const hasOlderHost = !areHostsCurrent();
     const shown = visible ? items.flatMap((item) => confined(item, visible)) : items;
     return respondJson(200, {
       items: shown.map((problem) => {
-        const texts = [messageAt(problem, "reason"), messageAt(problem, "remedy")].map((text) =>
-          hasOlderHost ? withProseCommands(text, [problem.subject.name]) : text
-        );
+        const texts = [messageAt(problem, "reason"), messageAt(problem, "remedy")];
         const suggestions = texts.flatMap((text) => suggestionsIn(text, problem.subject));
         return { ...problem, remedies: remediesFor(roleOver(problem, principal, inventory), suggestions) };
       }),

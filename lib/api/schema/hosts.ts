@@ -29,10 +29,9 @@ const capabilities = z.array(z.string()).optional().openapi({
   description: "What the host can do, such as backup_jobs. Only names that the answering host knows are " +
     "listed. Missing if unknown",
 });
-const runs = z.enum(["prototype", "earlier"]).optional().openapi({
+const runs = z.enum(["prototype"]).optional().openapi({
   description:
-    "Set if the host runs openSUSE/virtx or an earlier version of virtxd, which ignore the trash and the " +
-    "records of who owns a VM or a disk",
+    "Set if the host runs openSUSE/virtx, which ignores the trash and the records of who owns a VM or a disk",
 });
 
 const gone = flag(

@@ -15,15 +15,9 @@ export function toOperationJson({ error, ...operation }: TrackedOperation): Trac
   };
 }
 
-/**
- * Hosts up to 0.5 pass operations on, and may hide the message from a private team. So a remedy that repeats
- * a name or path of the message is left out.
- */
 function withRemedies(problem: Problem, { op, vm }: Pick<TrackedOperation, "op" | "vm">): Problem {
   const detail = messageAt(problem, "detail");
   const subject = /^(Vm(?!Batch|Create)|Snapshot)/.test(op) ? refusedVm(detail, vm) : undefined;
-  const harmless = suggestionsIn(detail, subject)
-    .filter(({ words }) => words.every((word) => /^(--[a-z-]+|yes|no)$/.test(word)));
-  const remedies = remediesFor("admin", harmless);
+  const remedies = remediesFor("admin", suggestionsIn(detail, subject));
   return remedies.length > 0 ? { ...problem, remedies } : problem;
 }

@@ -119,5 +119,5 @@ export const ClusterCpuSchema = z.object({
   extra: z.array(text("A feature that all hosts have beyond the model")),
   machines: Machines,
   hosts: z.array(z.object({ name: text("Its name"), model: text("Its host-model"), machines: Machines })),
-  skipped: z.array(text("A host with an earlier version, or another architecture or accelerator")),
+  skipped: z.array(text("A host with openSUSE/virtx, or another architecture or accelerator")),
 }).openapi("ClusterCpu");

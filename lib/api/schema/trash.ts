@@ -43,7 +43,7 @@ const TrashedVmSchema = z.object({
     z.object({ pool: text("Its path"), size: int32("What emptying the entry frees there, MiB") }),
   )
     .optional().openapi({
-      description: "The pools of the answering host in which it has disks. Missing up to version 0.6",
+      description: "The pools of the answering host in which it has disks",
     }),
   files: z.array(TrashedFileSchema),
   state: StateSchema.optional().openapi({ description: "Whether it has UEFI variables and TPM state" }),

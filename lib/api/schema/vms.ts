@@ -104,7 +104,7 @@ export const UUID_OR_NOTHING = /^$|^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const IDENTITY = {
   id: text(
     "Opaque, unique within the VM, and kept through moves and restores. The host chooses it; a request may " +
-      "repeat it or leave it out. Older hosts omit it",
+      "repeat it or leave it out",
   ).optional(),
   label: text(`A name of your choice, which files and flags call name; empty: none. ${KEPT}`).optional(),
 };
@@ -393,7 +393,7 @@ export const VmListSchema = z.object({
       ts: timestamp("When this was last known"),
       ...worth,
       vcpus: int16("Virtual CPUs"),
-      memory: int32("Memory, MiB. Missing if unknown, as on hosts of earlier versions").optional(),
+      memory: int32("Memory, MiB. Missing if unknown, as on hosts of openSUSE/virtx").optional(),
       managedsave: ManagedSave,
       customs: z.array(z.object({ name: text("Name"), value: text("Value") })).optional()
         .openapi({ description: "All custom fields. Only with fields=full" }),

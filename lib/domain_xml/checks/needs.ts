@@ -47,7 +47,7 @@ export function platformNeeds(def: Vmdef): readonly string[] {
   const { cpudef: { model }, cpu_features = [], machine, numa } = def, bits = addressBitsOf(def);
   const removed = cpu_features.filter((feature) => feature.startsWith("-"));
   return [
-    ...machine ? [`machine:${machine}`] : [], // for hosts up to 0.6, which know no hardware needs
+    ...machine ? [`machine:${machine}`] : [],
     ...UNNAMED_MODELS.includes(model) ? [] : [`model:${[model, ...removed].join(" ")}`],
     ...bits > DEFAULT_ADDRESS_BITS ? [`address:${bits}`] : [],
     ...numa.placement ? ["numa:auto"] : [],

@@ -27,7 +27,7 @@ export interface RuntimeFacts {
   /** The flash image of its UEFI firmware. libvirt before 9.2 chooses it at a start, but not at a restore. */
   readonly firmware?: Firmware | undefined;
   readonly hasSeed: boolean;
-  /** Whether it has SATA or IDE disks, and none offers TRIM. Missing up to 0.6. */
+  /** Whether it has SATA or IDE disks, and none offers TRIM. Missing in what 0.6 or before has stored. */
   readonly hidesTrim?: boolean | undefined;
   /** The guest-physical address of each memory device, or empty where libvirt does not report it. */
   readonly memoryBases: readonly string[];

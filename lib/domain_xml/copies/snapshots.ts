@@ -133,7 +133,7 @@ export function withTree(xml: string, tree: SnapshotTree, images?: ReadonlyMap<s
   }
   const vm = trimmedText(child(root, "uuid"));
   const format = tree.retained ? WITH_RETAINED : volumesOf(tree).length > 0 ? WITH_VOLUMES : FORMAT;
-  // Not `unfinished`: older hosts would look for that work for ever.
+  // Not `unfinished`, which means that there is a next step to take.
   const temporary = tree.snapshots.some(({ isTemporary }) => isTemporary) ? "yes" : undefined;
   const attributes = { xmlns: NAMESPACE, format, vm, unfinished: nextStep(tree) && "yes", temporary };
   const isEmpty = Object.keys(tree.disks).length === 0 && format === FORMAT;

@@ -57,14 +57,14 @@ export function mayUseNetwork(user: User, name: string, users: readonly string[]
   return !user.scope || user.scope.networks?.includes(name) || users.some((one) => namesUser(one, user));
 }
 
-/** Whether a scope has parts that hosts up to 0.4 cannot enforce. */
+/** Whether a scope has grants, which the access list stores apart. */
 export function hasGrants({ networks, firewalls, file_restore }: VmScope): boolean {
   return networks !== undefined || firewalls !== undefined || file_restore === true;
 }
 
 /**
  * The firewall groups that a scope may join, or undefined for all. Members may reach other teams, so a
- * private scope has none by default. Scopes without a network grant, like all up to 0.4, keep their reach.
+ * private scope has none by default. Scopes without a network grant keep their reach.
  */
 export function grantedFirewalls(scope: VmScope = {}): readonly string[] | undefined {
   return scope.firewalls ?? (scope.private && scope.networks ? [] : undefined);

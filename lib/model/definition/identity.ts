@@ -54,12 +54,12 @@ export function withoutIds<Def extends Vmdef>(def: Def): Def {
   return without(def, RECORDED_FIELDS);
 }
 
-/** A definition as earlier versions know it: without IDs and labels. */
+/** A definition as openSUSE/virtx knows it: without IDs and labels. */
 export function withoutIdentities<Def extends Vmdef>(def: Def): Def {
   return without(def, [...RECORDED_FIELDS, "label"]);
 }
 
-/** The body of a request without IDs, which earlier versions refuse. It may be any JSON. */
+/** The body of a request without IDs, for openSUSE/virtx. It may be any JSON. */
 export function requestWithoutIds(body: unknown): unknown {
   const { vmdef } = Object(body);
   return isObject(vmdef) ? { ...Object(body), vmdef: without(vmdef, RECORDED_FIELDS) } : body;

@@ -17,7 +17,7 @@ const KINDS = {
   secret: { field: "cloud_init_secret", words: (name: string) => `the secret "${name}"` },
   network: { field: "nets", words: (name: string) => `the network "${name}"` },
   format: { field: "disks", words: (name: string) => `a virtxd that knows its ${name}` },
-  // Platform needs. Nearly every VM has some, so they travel in a list that earlier versions ignore.
+  // Platform needs. Nearly every VM has some, so they travel in a list that needs no confirmation.
   accelerator: { field: "cpudef", words: (name: string) => name.toUpperCase() },
   emulator: { field: "machine", words: (path: string) => `the emulator ${path}` },
   machine: { field: "machine", words: (name: string) => `the machine type ${name}` },
@@ -32,31 +32,31 @@ type NeedKind = keyof typeof KINDS;
 /** The most needs in a message, and the most characters in one. */
 export const NEEDS_MAX = 256, NEED_MAX = 1_024;
 
-/** An earlier version would take the top layer of a disk for the whole disk. */
+/** openSUSE/virtx would take the top layer of a disk for the whole disk. */
 export const SNAPSHOTS_NEED = "format:snapshots";
 
-/** An earlier version would not create the files for a migration with local disks. */
+/** openSUSE/virtx would not create the files for a migration with local disks. */
 export const COPIES_NEED = "format:local disks";
 
-/** An earlier version would not take the files of their snapshots. */
+/** openSUSE/virtx would not take the files of their snapshots. */
 export const SNAPSHOT_COPIES_NEED = "format:local snapshots";
 
-/** An earlier version would leave those files empty, so that QEMU does not copy them whole. */
+/** openSUSE/virtx would leave those files empty, so that QEMU does not copy them whole. */
 export const WHOLE_COPIES_NEED = "format:whole disk copies";
 
-/** An earlier version would give a VM an empty TPM after a cold migration. */
+/** openSUSE/virtx would give a VM an empty TPM after a cold migration. */
 export const TPM_NEED = "format:TPM state";
 
-/** An earlier version would delete the VM on request. Only migrations ask for this, so no failover waits. */
+/** openSUSE/virtx would delete the VM on request. Only migrations ask for this, so no failover waits. */
 export const PROTECTION_NEED = "format:deletion protection";
 
-/** An earlier version would freeze a guest that has opted out. Only migrations ask for this, too. */
+/** openSUSE/virtx would freeze a guest that has opted out. Only migrations ask for this, too. */
 export const NO_FREEZE_NEED = "format:freeze setting";
 
-/** An earlier version would start a replicated VM without asking whether its replica was promoted. */
+/** openSUSE/virtx would start a replicated VM without asking whether its replica was promoted. */
 export const REPLICATION_NEED = "format:replication";
 
-/** An earlier version would drop the packets from a NIC's extra addresses, and give those to other VMs. */
+/** openSUSE/virtx would drop the packets from a NIC's extra addresses, and give those to other VMs. */
 export const EXTRA_IPS_NEED = "format:extra addresses";
 
 /** The needs of a definition. */

@@ -15,7 +15,7 @@ export function withStrictLimits({ relaxed_limits: _, ...def }: Vmdef): Vmdef {
 }
 
 /**
- * Sets `relaxed_limits` if the definition needs it, and only then, because older hosts refuse the field.
+ * Sets `relaxed_limits` if the definition needs it, and only then.
  * @param old see validateVmdef
  */
 export function withNeededLimits(def: Vmdef, old?: Vmdef): Vmdef {

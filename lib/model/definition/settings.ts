@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The settings are the fields of a definition that earlier versions do not know.
+ * The settings are the optional fields of a definition, which openSUSE/virtx does not know.
  *
- * Earlier hosts refuse a request that has one, so a definition only has those that somebody has chosen.
- * Earlier clients leave them out, so an update without one keeps it. Its neutral value removes it.
+ * A definition only has those that somebody has chosen. An update without one keeps it, and its neutral
+ * value removes it.
  */
 import { isSameData } from "../../std/json.ts";
 import { NEUTRAL_HARDWARE } from "../vm_fields.ts";
@@ -123,7 +123,7 @@ export function withRemovedSettings(def: Vmdef, old: Vmdef): Vmdef {
   );
 }
 
-/** A disk or an interface with only the fields that all versions know. */
+/** A disk or an interface with only the fields that are no settings. */
 export function withoutSettings<Device extends Disk | Net>(device: Device): Device {
   return Object.fromEntries(
     Object.entries(device).filter(([name]) => !RECORDED_FIELDS.includes(name) && !isDeviceSetting(name)),

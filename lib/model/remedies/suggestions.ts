@@ -6,7 +6,7 @@ import { isUuid } from "../uuid.ts";
 import { type ActionRule, REMEDY_ACTIONS, type RemedyAction } from "./actions.ts";
 import { operandFor, PLACEHOLDER } from "../operand.ts";
 import { headingOf } from "../message_codes.ts";
-import { olderVmNames } from "../older_texts.ts";
+import { plainVmNames } from "../plain_texts.ts";
 
 export { operandFor };
 
@@ -109,10 +109,10 @@ export function refusedVm(message: MessageLike, uuid?: string): RemedySubject | 
   const own = vms.find((vm) => uuid !== undefined && vm.uuid === uuid);
   const heading = headingOf(whole);
   const inHeading = vms.find(({ name }) => heading.includes(`"${name}"`))?.name ??
-    (complete ? undefined : olderVmNames(heading)[0]);
+    (complete ? undefined : plainVmNames(heading)[0]);
   const name = own?.name ?? inHeading ?? uuid;
   const isAlone = vms.every((vm) => vm.uuid && uuid ? vm.uuid === uuid : vm.name === name) &&
-    (complete || olderVmNames(text).every((other) => other === name));
+    (complete || plainVmNames(text).every((other) => other === name));
   return name !== undefined && isAlone ? { kind: "vm", name, uuid } : undefined;
 }
 
@@ -122,12 +122,7 @@ export function withCommands(
   remedies: readonly Pick<Remedy, "text" | "command">[],
 ): string {
   const { text, commands } = Message.from(message);
-  // The server has found the remedies of an older host's message, which declares none.
-  const places = commands.length > 0 ? commands : remedies
-    .map((remedy) => ({ index: text.indexOf(remedy.text), text: remedy.text }))
-    .filter(({ index }, at, all) => index >= 0 && all.findIndex((other) => other.index === index) === at)
-    .sort((a, b) => a.index - b.index);
-  return places.reduceRight((whole, { index, text }) => {
+  return commands.reduceRight((whole, { index, text }) => {
     const command = remedies.find((remedy) => remedy.text === text)?.command ?? text;
     return whole.slice(0, index) + command + whole.slice(index + text.length);
   }, text);

@@ -42,18 +42,18 @@ export interface Backup {
   readonly charged?: { readonly host: string } | undefined;
   readonly vmdef: Vmdef;
   readonly disks: readonly BackupDisk[];
-  /** Set if it lacks a disk of the VM or has `omitted_files`. Older hosts omit both. */
+  /** Set if it lacks a disk of the VM or has `omitted_files`. */
   readonly partial?: boolean | undefined;
   readonly omitted_files?: readonly OmittedFile[] | undefined;
   /** Why it cannot be restored. Empty if no damage is known. */
   readonly flaw: string;
   /** Why it may hold wrong data, although it can be restored. */
   readonly doubt?: string | undefined;
-  /** Whether it and its bases have checksums. Older hosts omit this and `verified`. */
+  /** Whether it and its bases have checksums. */
   readonly checksums?: boolean | undefined;
   /** When it was last verified, in UTC milliseconds. 0 if never. */
   readonly verified?: number | undefined;
-  /** Which of {@link STATE_FILES} it has. Older hosts omit this, and cannot give a VM its UUID back. */
+  /** Which of {@link STATE_FILES} it has. */
   readonly includes?: readonly string[] | undefined;
   /** Its last restore drill. */
   readonly test?: BackupTest | undefined;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What ransomware, or a thief of the source's credentials, would do to the data of a VM. */
 
-/** Hosts of 0.6 take a manifest with any other kind for damaged. */
+/** The kinds that a manifest may have. */
 export const ANOMALIES = ["erased", "overwritten"] as const;
 
 export interface Anomaly {

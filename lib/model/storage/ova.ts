@@ -13,10 +13,10 @@ export interface OvaProposal {
   /** What the archive has and the definition lacks. */
   readonly warnings: readonly string[];
   readonly warnings_fields?: readonly MessageFields[] | undefined;
-  /** The file that was read: for a folder, its descriptor. Earlier versions lack this and the rest. */
+  /** The file that was read: for a folder, its descriptor. */
   readonly path?: string | undefined;
   readonly nics?: readonly ImportedNic[] | undefined;
-  /** Its CDs, to append to the disks. Earlier clients would refuse a definition with them. */
+  /** Its CDs, to append to the disks. */
   readonly cds?: readonly Disk[] | undefined;
   /** Its SMBIOS UUID. libvirt shows a guest the UUID of its VM, so the VM has to get this one. */
   readonly uuid?: string | undefined;

@@ -124,7 +124,7 @@ export function sideFile({ id, layers, taken }: SnapshotRecord, kind: "memory" |
 
 /**
  * The file with the definition and TPM state, if it has one. Every host can read it. It is named like
- * variables, so that 0.4.0 takes it out of the trash.
+ * variables.
  */
 export function stateFiles({ state, taken }: SnapshotRecord): readonly string[] {
   return state ? [snapshotFile(`${VARIABLES_ROOT}/${taken}`, state.id, "fd")] : [];

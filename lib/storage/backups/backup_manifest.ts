@@ -77,7 +77,7 @@ const ManifestSchema = z.object({
   associations: AssociationsSchema.optional().catch(undefined),
   disks: z.array(z.object({
     path: z.string(),
-    /** That of the disk in `vmdef`. Older versions write none, and ignore it. */
+    /** That of the disk in `vmdef`. Old manifests have none. */
     id: z.string().optional(),
     bytes: z.int().positive(),
     /** The length of its file, and the space that it takes in MiB. */
@@ -95,14 +95,14 @@ const ManifestSchema = z.object({
     why: z.string(),
     /** The file in which the bitmap of the changes after this backup begins. */
     tracked: z.string().optional(),
-    /** Of that file. Older versions write none, and ignore it. */
+    /** Of that file. Old manifests have none. */
     inode: z.string().optional(),
     /** The suffix that sets that bitmap apart from those of the other disks. Likewise. */
     bitmapSuffix: z.string().optional(),
   })),
-  /** See Backup.omitted_files. Older versions write none, and ignore them. */
+  /** See Backup.omitted_files. Old manifests have none. */
   omittedFiles: z.array(z.object({ element: z.string(), path: z.string() })).readonly().optional(),
-  /** By file name. Older versions write none, and ignore them. */
+  /** By file name. Old manifests have none. */
   checksums: z.record(z.string().regex(/^\w+\.\w+$/), z.object({ length: z.int(), sha256: z.string() }))
     .optional(),
 });
@@ -140,8 +140,8 @@ export function decodeManifest(content: Uint8Array<ArrayBuffer>): Manifest | "da
 }
 
 /**
- * Stands for a damaged manifest. Retention leaves it alone. It has a disk, because older clients would
- * restore a backup without disks and report success.
+ * Stands for a damaged manifest. Retention leaves it alone. It has a disk, so that no program
+ * restores nothing and reports success.
  */
 export function placeholderManifest(id: string, taken: number): Manifest {
   const disks = [{ path: "", bytes: 1, length: 0, physical: 0, why: "" }];

@@ -124,7 +124,7 @@ export class BackupIntegrity {
     return await this.#o.alerts.text(vm, pool).catch(() => "");
   }
 
-  /** Updates the alert about a backup that an older host or an administrator has removed. */
+  /** Updates the alert about a backup that an administrator has removed. */
   async reviewIfGone(place: BackupPlace): Promise<void> {
     const { vm, pool } = place;
     // A local pool of another host may have the same path.

@@ -118,7 +118,7 @@ export class VmAssociations {
 
   /**
    * Like {@link effectsOf}, for a VM that leaves this cluster.
-   * @param there what the remote's {@link inThisCluster} returns. Up to 0.5, remotes do not say
+   * @param there what the remote's {@link inThisCluster} returns
    */
   async effectsOfSwitchover(vm: Vm, there: readonly Named[] | undefined): Promise<readonly Effect[]> {
     const here = await this.inThisCluster(vm);
@@ -233,8 +233,8 @@ export class VmAssociations {
   }
 
   /**
-   * Finishes the arrivals that no request has: after a crash, `vm register`, or a restore by an older
-   * version. Also forgets the losses that somebody has made up for.
+   * Finishes the arrivals that no request has: after a crash or `vm register`.
+   * Also forgets the losses that somebody has made up for.
    */
   async catchUp(): Promise<void> {
     const own = (): readonly SavedEntry[] =>

@@ -36,7 +36,7 @@ import { isWindows } from "../../model/definition/os_profile.ts";
 import { ceilSize, floorSize } from "../../model/sizes.ts";
 import { mention, messageAt, type MessageLike, msg, safe, withFields } from "../../model/message.ts";
 import { onStorage } from "../../posix/storage_error.ts";
-import { guestWarnings, type HostsWithout, upgradeObstacles } from "./firmware_change.ts";
+import { guestWarnings } from "./firmware_change.ts";
 import { keepObstacles } from "./kept_disks.ts";
 import { describeFree } from "../../storage/pool_room.ts";
 import { coded } from "../../model/message_codes.ts";
@@ -57,7 +57,6 @@ export interface DefinitionCheckerOptions {
   readonly owners: Pick<DiskOwners, "recorded">;
   readonly remoteVms: Pick<RemoteVms, "obstacles" | "isUnused">;
   readonly nameClaims: Pick<NameClaims, "knownRefusal" | "refusal">;
-  readonly hostsWithout?: HostsWithout | undefined;
   /** Whether the `prov` of a new LUN is honoured. */
   readonly wipesLuns?: boolean | undefined;
 }
@@ -110,10 +109,7 @@ export class DefinitionChecker {
       arrivesFrom,
       isConfirmed,
       trashedMiB,
-      hasExisted,
     }: {
-      /** Whether the VM is a clone or an import. */
-      readonly hasExisted?: boolean | undefined;
       readonly trashedMiB?: ReadonlyMap<string, number> | undefined;
       readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
@@ -172,7 +168,6 @@ export class DefinitionChecker {
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#cpuModel(def, old),
         ...isRestored || obstacles.length > 0 ? [] : await keepObstacles(this.#o.storage.paths, def, old),
-        ...isRestored || arrivesFrom ? [] : upgradeObstacles(this.#o.hostsWithout, def, old, hasExisted),
         ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
         ...isRestored ? [] : this.#manyVcpus(vm, def, old),
       ],

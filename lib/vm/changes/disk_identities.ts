@@ -239,7 +239,7 @@ class Identification {
       const note = msg`disk "${path}" has the data of ${teams}, from VM "${
         mention.vm(owner.name, owner.vm)
       }"`;
-      // Clients of 0.5.0 hand kept disks over by name, so this path need not be the user's choice.
+      // A program may hand kept disks over by name, so this path need not be the user's choice.
       if (isSuccessor) {
         const refusal =
           msg`${note}; to hand it over all the same, create the VM without it and then attach it`;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for a VM that gets other firmware or an OS profile. */
 import { hasVarstore, variablesFile } from "../../domain_xml/copies/variables.ts";
-import { entryOf, HARDWARE_FIELDS, isSet } from "../../model/vm_fields.ts";
 import { BITLOCKER_WARNING, changesFirmware } from "../../model/definition/firmware.ts";
 import { profileOf, windowsWarnings } from "../../model/definition/os_profile.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
@@ -29,10 +28,6 @@ interface GatedSetting {
 }
 
 const GATED_SETTINGS: readonly GatedSetting[] = [
-  ...HARDWARE_FIELDS.flatMap((field) => {
-    const { requires } = entryOf(field);
-    return requires ? [{ field, ...requires, isIn: (def: Vmdef) => isSet(def, field) }] : [];
-  }),
   {
     field: "disks",
     what: "a disk with keep",
@@ -107,7 +102,7 @@ export function firmwareObstacles(
     // A request that merely leaves the field out must not make a guest unbootable.
     firmware: def.firmware === Firmware.bios && def.secure_boot !== false &&
       "its firmware is uefi; to change that to bios, also send secure_boot: false",
-    // Older clients send secure_boot: false for a file that leaves it out.
+    // A program may send secure_boot: false as a mere default.
     secure_boot: old.secure_boot === true && !mayDropSecureBoot && !restoredFrom(def) &&
       "it has Secure Boot; keep firmware: uefi and secure_boot: true, or also send dropsecureboot: true",
     // Each has its own entry in the trash, so that one can be undone without the other.

@@ -73,23 +73,7 @@ export class Generations {
     return kept && msg`the restored disks may need ${safe(kept)}`;
   }
 
-  /**
-   * After the permanent deletion of a generation, puts the TPM state of the latest one in the trash back
-   * under the UUID. Hosts of 0.3.0 look for it there.
-   */
-  async reinstate(vm: string): Promise<void> {
-    const { states, tpm, trash } = this.storage;
-    const { info, stateFiles = [] } = latestDeletion(await trash.list(), vm) ?? {};
-    const device = tpmOf(vm, info?.xml ?? "");
-    for (const [path, file] of stateFiles) {
-      if (device === undefined || statePartAt(path) !== TPM_PARTS[device.version]) continue;
-      await states.install(vm, await states.load(vm, path, file), { keepsOld: false });
-      await tpm.publish(device);
-      await tpm.retire(device, "trash");
-    }
-  }
-
-  /** An entry of an earlier version has no copy of the TPM state. The one under the UUID is the latest's. */
+  /** An entry of 0.3 or before has no copy of the TPM state. The one under the UUID is the latest's. */
   async #completeLatest(vm: string, except: string | undefined): Promise<void> {
     const { states, tpm, trash } = this.storage;
     const { id, info } = latestDeletion(await trash.list(), vm) ?? {};

@@ -26,7 +26,6 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { Variables } from "./variables.ts";
 import { canUseKvm, isEmulated, withKvm } from "../../domain_xml/acceleration.ts";
 import { isWindows } from "../../model/definition/os_profile.ts";
-import { awaitedUpgrade, type HostsWithout } from "./firmware_change.ts";
 import type { Step } from "./modernization_step.ts";
 
 /** What the steps work with. */
@@ -34,7 +33,6 @@ export interface StepParts {
   readonly hypervisor: Pick<Hypervisor, "isActive" | "liveXml" | "kept">;
   readonly platform: Pick<ClusterPlatform, "context">;
   readonly storage: Pick<Storage, "variables">;
-  readonly hostsWithout?: HostsWithout | undefined;
   readonly variables: Pick<Variables, "putAway">;
 }
 
@@ -71,7 +69,7 @@ export async function enrollmentSteps(parts: StepParts, vm: string, xml: string)
   if (step === undefined) return [];
   const sharing = await shareVariables(parts, vm, xml);
   const obstacle = sharing.length > 0 || variablesFile(xml) === variablesPath(vm)
-    ? step.obstacle ?? awaitedUpgrade(parts.hostsWithout, "that")
+    ? step.obstacle
     : `move its UEFI variables to ${variablesPath(vm)} first (virsh edit)`;
   return [...sharing, { ...step, obstacle }];
 }

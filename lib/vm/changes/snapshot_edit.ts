@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { withTree } from "../../domain_xml/copies/snapshots.ts";
-import type { ClusterPlatform } from "../../host/cluster_platform.ts";
-import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { allDisks } from "../../model/vm.ts";
 import { onStorage } from "../../posix/storage_error.ts";
@@ -29,12 +27,11 @@ export interface SnapshotEdit {
 
 interface Options {
   readonly storage: Pick<Storage, "disks" | "layers" | "paths">;
-  readonly platform: Pick<ClusterPlatform, "hostsWithout">;
 }
 
 /** Changes nothing. @throws VirtxError conflict, no_space */
 export async function planSnapshotEdit(
-  { storage, platform }: Options,
+  { storage }: Options,
   request: Omit<SnapshotRequest, "abandoned"> & { readonly tag: string; readonly hasGuest: boolean },
 ): Promise<SnapshotEdit> {
   const { xml, old, plan } = request;
@@ -56,13 +53,6 @@ export async function planSnapshotEdit(
   const { tree, images, copies, obsolete, notes } = planned;
   const retained = Object.keys(tree.retained ?? {});
   return await onStorage(msg`Cannot change VM "${old.name}"`, async () => {
-    const older = retained.length > 0 ? platform.hostsWithout("retained_disks") : [];
-    if (older.length > 0) {
-      throw new VirtxError(
-        "conflict",
-        msg`disk "${retained[0]}" has snapshots; delete them first, or upgrade ${older.join(", ")}`,
-      );
-    }
     // The copy of a disk's own file may have another format, and gets no bitmaps.
     const losses = await Array.fromAsync(
       copies.filter(({ to }) => !retained.includes(to)),

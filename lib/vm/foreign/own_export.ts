@@ -83,7 +83,7 @@ export function withOwnSettings(
       })),
       ...cds.map((cd, at) => ({ ...cd, file: fileOf(at) })),
     ],
-    // Clients turn these into --net flags, and 0.3.0 knows no ID there.
+    // Clients turn these into --net flags. The new VM gets its own IDs.
     nics: own.nets.map(({ name, nettype: _, id: _id, ...net }) => ({
       ...own.vlanid && { vlan: own.vlanid },
       ...net,

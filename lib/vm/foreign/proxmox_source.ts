@@ -57,7 +57,6 @@ export async function readProxmoxSource(
     hasVariables: vm.hasVariables || vm.variablesVolume !== undefined && !(variables instanceof VirtxError),
     hasTpmState: vm.tpmVolume !== undefined && isTrusted && !(tpm instanceof VirtxError),
     restoresDomain: needsTrust && isTrusted,
-    // Even an empty one makes an older host refuse the import, instead of leaving these volumes behind.
     ...volumes.some(Boolean) && { stateDatastores: Object.fromEntries(datastores) },
     notes: [
       ...variables instanceof VirtxError ? [`efidisk0 cannot be read: ${variables.message}`] : [],

@@ -54,7 +54,7 @@ export async function equip(
 
 /**
  * Gives a guest the log of its serial console, and a screen without a port. The definition stays as it is:
- * hosts of earlier versions would refuse one that names a file of the host.
+ * it moves between hosts, and so must name no file of this one.
  * @returns undefined if the guest continues from a saved memory, which has its own XML
  */
 export async function equipConsoles(

@@ -108,7 +108,6 @@ export async function planCreate(
     trashedMiB: successor?.trashedMiB,
     duplicateName,
     arrivesFrom,
-    hasExisted: source.hasExisted,
     ...definition.check,
   });
   warnings.push(...checked.warnings, ...source.warnings?.(uuid, vmdef) ?? []);

@@ -17,7 +17,6 @@ import type { OperationControl } from "../operations/operation_handle.ts";
 import { type DeletePlanOptions, type DeleteSteps, planDelete } from "./delete_plan.ts";
 import { type Plan, reportPlan, requireSteps } from "./plan.ts";
 import type { Changes } from "../changes/changes.ts";
-import { Generations } from "../changes/generations.ts";
 import type { VmWork } from "../changes/work.ts";
 
 /** Dependencies of {@link Deletions}. */
@@ -125,6 +124,5 @@ export class Deletions {
     const removed = { vm: uuid, version: "2.0" } as const;
     const tpm = tpmOf(uuid, xml) ?? (await storage.tpm.read(removed) && removed);
     await storage.tpm.retire(tpm, keepsTpm);
-    if (tpm && keepsTpm === "now") await new Generations(storage).reinstate(uuid);
   }
 }

@@ -7,7 +7,7 @@ import { changeLun, type LunRecords, type RecordedWipe } from "../../registry/lu
 import type { DiskRecord, DiskRecords } from "../../registry/ownership.ts";
 import { YOUNG_MS } from "../ownership/disk_owners.ts";
 
-/** How often the record of the disk is renewed. Earlier versions only obey it while it is young. */
+/** How often the record of the disk is renewed. */
 const RENEWAL_MS = YOUNG_MS / 4;
 
 /** The records that a wipe changes. */

@@ -32,7 +32,7 @@ const FASTEST_BYTES_PER_MS = 2 ** 32 / 1_000;
 
 /**
  * Aborts migrations to this host before new TLS keys could crash their guest (see rekeying.ts). The source's
- * virtxd normally keeps them short of that, but it may be down, or an earlier version. So the source's
+ * virtxd normally keeps them short of that, but it may be down. So the source's
  * libvirt is asked, which refuses to abort once post-copy has begun.
  */
 export class ArrivalGuard implements AsyncDisposable {

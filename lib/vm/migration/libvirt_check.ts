@@ -88,15 +88,11 @@ const LACK_CODES: Readonly<Record<string, ObstacleCode>> = {
 
 async function lackingHardware(
   libvirt: AskedLibvirt,
-  { arch, machine, parts, uefi, devices = [] }: TargetCheck,
+  { arch, machine, parts = [] }: TargetCheck,
   emulator: string,
 ): Promise<readonly HardwareLack[]> {
   if (machine === "") return []; // libvirt's test driver
-  const ofOlderSource = [
-    ...uefi ? ["firmware:efi"] : [],
-    ...devices.map(({ kind, type }) => `${kind}:${type}`),
-  ];
-  const needs = { arch, emulator, machine, parts: parts ?? ofOlderSource };
+  const needs = { arch, emulator, machine, parts };
   const own = await libvirt.offers?.current();
   if (libvirt.offers && own?.arch === arch && own.emulator === emulator) {
     return await libvirt.offers.lacks(needs);

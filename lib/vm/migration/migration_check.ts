@@ -100,7 +100,6 @@ export class TargetChecker {
   }
 
   /**
-   * A source with an earlier version does not look at the maintenance of hosts.
    * @returns the migration address, if this migration uses one
    */
   async #settings({ live }: TargetCheck, obstacles: Obstacles): Promise<string | undefined> {

@@ -338,7 +338,7 @@ function flattened({ copied }: MigrationRequest): MigrationObstacle[] {
   return [{ ...against("disk_copy", message), soft: true }];
 }
 
-/** A host that knows nothing of needs would take a VM that cannot start there. */
+/** openSUSE/virtx knows nothing of needs, and would take a VM that cannot start there. */
 function unconfirmedNeeds({ needs }: TargetCheck, { fits, equipped }: MigrationVerdict): MigrationObstacle[] {
   if (needs === undefined || equipped || !fits) return [];
   const what = needs.map(needText).join(" and ");

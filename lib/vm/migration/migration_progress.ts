@@ -7,7 +7,8 @@ import { expectedDowntimeMs } from "./convergence.ts";
 import { originOf } from "../operations/migration_origin.ts";
 import type { OperationProgress } from "../operations/operation_handle.ts";
 import { safe, withFields } from "../../model/message.ts";
-import { isOwnMigrationEnd } from "../../model/older_texts.ts";
+import { isGivenUpMigration, isOwnMigrationEnd } from "../../model/plain_texts.ts";
+import { coded } from "../../model/message_codes.ts";
 
 const MIB = 2 ** 20;
 
@@ -84,7 +85,8 @@ export function lastMigration(
   if (operation === undefined) return NO_MIGRATION;
   const { ts, te, msg, status } = operation;
   if (status === "failed") {
-    const reason = withFields("reason", isOwnMigrationEnd(msg) ? safe(msg) : msg);
+    const why = isOwnMigrationEnd(msg) ? safe(msg) : msg;
+    const reason = withFields("reason", isGivenUpMigration(msg) ? coded("migration_given_up", why) : why);
     return { ...NO_MIGRATION, state: MigrationState.failed, source: here, ts, te, ...reason };
   }
   const source = originOf(msg);

@@ -157,7 +157,6 @@ export async function describeForTarget(
         0,
         PARTS_MAX,
       ),
-      devices: platform.devices,
       objects: platform.objects,
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
       ...(nics.length > 0 && { nics }),

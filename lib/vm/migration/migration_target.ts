@@ -12,7 +12,6 @@ import type { Registry } from "../../registry/registry.ts";
 import type { Attachments } from "../attach/attachments.ts";
 import { domainStatus } from "./domain_status.ts";
 import { TargetChecker, type TargetCheckerOptions } from "./migration_check.ts";
-import type { Rekeying } from "./rekeying.ts";
 import type { CopyStep, DomainStatus, TargetCheck } from "../../wire/migrations.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import { ignoreNotFound } from "../../libvirt/ignore_not_found.ts";
@@ -28,7 +27,6 @@ export interface MigrationTargetOptions extends TargetCheckerOptions {
     "uuid" | "hasBridge" | "isShuttingDown" | "withPresentVms" | "memory" | "refresh" | "domain"
   >;
   readonly registry: Registry;
-  readonly rekeying: Rekeying;
   readonly attachments: Pick<Attachments, "arrive">;
   readonly migrations: Pick<MigrationRecords, "leadingTo" | "leaving">;
   readonly peers: Pick<MigrationPeers, "look">;
@@ -59,14 +57,12 @@ export class MigrationTarget {
 
   /** Whether this host can take a VM. The source asks that before each migration, so the guest may follow. */
   async check(request: TargetCheck): Promise<MigrationVerdict> {
-    const { attachments, hypervisor, rekeying } = this.#o;
+    const { attachments, hypervisor } = this.#o;
     const verdict = await attachments.arrive(request, () => this.#checker.check(request));
     if (request.follows && !verdict.fits) this.#o.monitor.memory.release(request.vm);
     if (!request.live || !hypervisor.migrations.areEncrypted) return verdict;
-    const message = rekeying.adviceToSource(request);
     return {
       ...verdict,
-      ...message && { obstacles: [...verdict.obstacles, { code: "rekeying", message, soft: true }] },
       ...rekeysSafely(installedGnutls(), Infinity) && { rekeys: true }, // its QEMU is yet to start
     };
   }

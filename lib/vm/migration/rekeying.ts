@@ -77,15 +77,6 @@ export class Rekeying {
     } needs ${REMEDY}`;
   }
 
-  /** What a secured target says to an earlier virtxd that asks about a large guest, or undefined. */
-  adviceToSource({ live, tls, memoryMiB }: TargetCheck): string | undefined {
-    if (!live || tls !== undefined || memoryMiB * MIB <= GUEST_SHARE * this.#keyBytes) return undefined;
-    return `without --connections, the migration is aborted before it has sent ` +
-      `${
-        sized(this.#keyBytes)
-      }, which could crash the guest; to avoid that, update virtxd on the VM's host first`;
-  }
-
   /** For a migration on the main connection. Post-copy sends each page at most once more. */
   headroom(
     { convergence }: Pick<VmMigrateOptions, "convergence">,

@@ -33,7 +33,7 @@ interface Entry {
   readonly files: readonly { path: string; stamp: string; kind: "raw" | "open" | "closed" }[];
   /** All other disks. */
   readonly others: readonly string[];
-  /** See {@link pathsIn}. Older hosts omit it. */
+  /** See {@link pathsIn}. An index that an early release has stored lacks it. */
   readonly named?: readonly string[];
   /** The gossiped timestamp of the running guest, or 0. */
   readonly run: number;
@@ -309,7 +309,6 @@ export class DefinitionIndex {
       ...def?.cloud_init_secret ? [`secret ${def.cloud_init_secret}`] : [],
       ...networkIdsIn(xml),
       ...xml.includes("iscsi") ? ["iscsi"] : [],
-      // Older hosts have no such disks, so their indexes stay valid.
       ...xml.includes(SKIP_BACKUP_ID) ? [SKIP_BACKUP_ID] : [],
     ];
     return { stamp, ids, files, others: sources.filter((path) => !isFile(path)), named: pathsIn(xml), run };

@@ -90,7 +90,7 @@ export class PublishedBases implements UnseenOverlays {
         if (typeof source !== "string") return { vm, image: `a volume of its storage pool "${source.pool}"` };
         const { medium, isCommon } = diskRef(source);
         if (medium !== "file") continue;
-        // The record names the VMs that need files for such images, unless its host has 0.3.
+        // The record names the VMs that need files for such images, unless 0.3 has written it.
         if (record.local !== undefined && isLocalFile(storage, source)) continue;
         if (!isCommon) return { vm, image: ON_OWN_DISK };
         const unseen = await this.#unseenInChain(source);

@@ -21,8 +21,8 @@ export interface RegisteredDisksOptions {
 
 /**
  * Reads the disks of other hosts' VMs from the registry on the shared storage. (libvirt knows the VMs of this
- * host.) Hosts tell where the volumes of their storage pools are, see common_names.ts. Earlier versions do
- * not, so a pool is expected to have the same directory on all hosts.
+ * host.) Hosts tell where the volumes of their storage pools are, see common_names.ts. Where that is
+ * missing, a pool is expected to have the same directory on all hosts.
  */
 export class RegisteredDisks implements DiskHolders {
   readonly #o: RegisteredDisksOptions;

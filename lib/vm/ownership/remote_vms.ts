@@ -124,7 +124,7 @@ export class RemoteVms {
     return [{ code: "vm_at_remote", ...fieldIssue("uuid", message) }];
   }
 
-  /** Refuses to run a twin that virsh or an older host has defined. Other VMs need no storage for this. */
+  /** Refuses to run a twin that virsh or openSUSE/virtx has defined. Other VMs need no storage for this. */
   async requireHere(vm: string, cannot: MessageLike): Promise<void> {
     const known = this.cached.get(vm);
     const reservation = known && !known.isReleased ? await this.of(vm) : undefined;

@@ -33,7 +33,7 @@ export function createDefinitionParts(
   devices: DeviceParts,
 ): DefinitionParts {
   const { hypervisor, monitor, equipment, hooks, platform, inventory, storage, registry, ends } = options;
-  const { lastOwners, remoteVms, hostsWithout, wipesLuns, clock, log, fault } = options;
+  const { lastOwners, remoteVms, wipesLuns, clock, log, fault } = options;
   const { vms, pending, variables, associations, owed } = local;
   const { claims, index, diskUsers, owners, holders, nameClaims } = ownership;
   const { shared, changes, work, disks } = journaling;
@@ -52,7 +52,6 @@ export function createDefinitionParts(
     wipesLuns,
     diskUsers,
     nameClaims,
-    hostsWithout,
     remoteVms,
   });
   const imports = new Imports({
@@ -133,7 +132,6 @@ export function createDefinitionParts(
     inventory,
     fault,
     checker,
-    hostsWithout,
     lastOwners,
     variables,
     owed,

@@ -132,7 +132,6 @@ export function createMigrationParts(
     hypervisor,
     monitor,
     registry,
-    rekeying,
     attachments,
     migrations: options.migrations,
     peers,

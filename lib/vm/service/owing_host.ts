@@ -76,7 +76,7 @@ export function owingHost(o: OwingHostOptions): OwingHost {
         await others.ask(host, { method: "POST", path, timeoutMs: START_MS, by: "virtxd" });
       } catch (error) {
         if (error instanceof VirtxError && error.code === "wrong_state") return;
-        // Only that host learns if somebody stops the VM. Versions up to 0.6 cannot take a debt over.
+        // Only that host learns if somebody stops the VM.
         const handOver = { path: OWED_START_PATH.replace("{uuid}", vm), body: { job }, timeoutMs: ANSWER_MS };
         await others.ask(host, { method: "POST", ...handOver }).catch(() => Promise.reject(error));
       }

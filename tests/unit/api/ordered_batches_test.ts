@@ -131,7 +131,7 @@ Deno.test("the next virtxd continues a batch, but not late, and promotes and del
 Deno.test("a restart ends the batch of a user who has no token to check", () => {
   const access = { tokens: [], currentUser: (user: User) => user };
   const lost = (principal: User, isResumed: boolean): boolean =>
-    lostAccess(requesterOf({ principal, client: undefined }, access), access, isResumed) !== undefined;
+    lostAccess(requesterOf({ principal, client: undefined }), access, isResumed) !== undefined;
   const ann = { ...LOCAL_USER, name: "ann#1" };
   assert.deepEqual([lost(ann, false), lost(ann, true), lost(LOCAL_USER, true)], [false, true, false]);
 });

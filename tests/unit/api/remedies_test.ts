@@ -7,6 +7,7 @@ import { problemResponse } from "../../../lib/http/problem.ts";
 import { LOCAL_USER } from "../../../lib/model/access/principal.ts";
 import { DiskManagement, DiskProvisioning } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
+import { msg } from "../../../lib/model/message.ts";
 import { SecuredDaemon } from "../../support/secured_daemon.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
@@ -42,15 +43,14 @@ Deno.test("refusals and failed operations carry their remedies", async () => {
 });
 
 Deno.test("only the host that the user asks adds remedies, since it applies the privacy filter", async () => {
-  const answer = async (headers: Record<string, string>, areHostsCurrent = false) => {
+  const answer = async (headers: Record<string, string>) => {
     const request = new Request("http://localhost/ha", { headers });
     const exchange = { request, principal: LOCAL_USER, fromHost: true } as Exchange;
-    const error = new VirtxError("unavailable", "run virtx ha thaw", { retryAfterS: 3 });
-    const response = await withRemedies(exchange, problemResponse(error, "1"), () => areHostsCurrent);
+    const error = new VirtxError("unavailable", msg`run [virtx ha thaw]`, { retryAfterS: 3 });
+    const response = await withRemedies(exchange, problemResponse(error, "1"));
     assert.deepEqual([response.status, response.headers.get("retry-after")], [503, "3"]);
     return await response.json();
   };
   assert.equal((await answer({})).remedies[0].action, "ha thaw");
-  assert.equal((await answer({}, true)).remedies, undefined, "prose is only parsed beside an older host");
   assert.equal((await answer({ [HEADERS.loop]: "1" })).remedies, undefined);
 });

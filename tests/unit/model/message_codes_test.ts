@@ -25,12 +25,9 @@ Deno.test("a flag is a code if the template suggests it, and not if a name repea
   assert.ok(!hasCode(msg`use --force-eject`, "--force"));
 });
 
-Deno.test("hasCode understands the texts of hosts up to 0.6, except in names", () => {
-  assert.ok(hasCode('Cannot migrate VM "a": given up: too fast', "migration_given_up"));
-  assert.ok(hasCode("virt2: not enough memory: 1 GiB needed", "memory_shortage"));
-  assert.ok(hasCode("it may not be shut down (--shutdown)", "--shutdown"));
-  assert.ok(!hasCode('Cannot migrate VM "a: given up: b": no route', "migration_given_up"));
-  assert.ok(!hasCode("it has no memory balloon", "memory_shortage"));
+Deno.test("hasCode takes no code from the words of a text", () => {
+  assert.ok(!hasCode('Cannot migrate VM "a": given up: too fast', "migration_given_up"));
+  assert.ok(!hasCode("it may not be shut down (--shutdown)", "--shutdown"));
 });
 
 Deno.test("a heading ends at the template's colon, whatever a name contains", () => {

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
-import { withoutMessageFields } from "../../../lib/api/pipeline/older_hosts.ts";
 import { toOperationJson } from "../../../lib/api/schema/operation_json.ts";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { problemError, readError } from "../../../lib/http/answer_error.ts";
@@ -126,13 +125,6 @@ Deno.test("a problem has its title and fields on other hosts and in notification
   const problems = list.snapshot().problems.map((problem) => ClusterProblemSchema.parse(problem));
   assert.deepEqual(problems.map(({ title }) => title), ["Several VMs have the same disk", "Pool is full"]);
   assert.deepEqual(messageAt(problems[0] ?? {}, "reason"), BUSY);
-});
-
-Deno.test("an older host gets no fields to pass on", async () => {
-  const error = new VirtxError("conflict", BUSY, { issues: [fieldIssue("disk", BUSY)] });
-  const answer = await withoutMessageFields(problemResponse(error, "1"));
-  const text = await answer.text();
-  assert.deepEqual([answer.status, JSON.parse(text).detail, text.includes(DB)], [422, BUSY.text, false]);
 });
 
 Deno.test("parseFields takes what is malformed for undeclared", async () => {

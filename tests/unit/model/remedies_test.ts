@@ -21,7 +21,7 @@ import { maintenanceReason } from "../../../lib/model/cluster/host_settings.ts";
 const UUID = "6b1d3a52-0c1e-4f6a-9a55-0d6f6f0a7c11";
 const WEB = { kind: "vm", name: "web", uuid: UUID };
 
-/** The suggestions in a message of an older host. */
+/** The suggestions in a text of the source. */
 function inProse(message: MessageLike, subject?: RemedySubject, names: string[] = []) {
   return suggestionsIn(withProseCommands(message, [...subject ? [subject.name] : [], ...names]), subject);
 }
@@ -54,7 +54,7 @@ Deno.test("a command gets the message's subject only if that is what it means", 
   const target = { kind: "object", name: "notify/ops" };
   const text = "Use virtx notify test, or virtx network check.";
   assert.equal(
-    withCommands(text, inProse(text, target)),
+    withCommands(withProseCommands(text), inProse(text, target)),
     "Use virtx notify test ops, or virtx network check.",
   );
 });
@@ -105,11 +105,6 @@ Deno.test("a flag with several meanings gets its label from the message's code, 
     labelled(msg`VM "${"import-test"}" is busy; restore it without --live`),
     'VM "import-test" is busy; restore it without “Live restore”',
   );
-  assert.equal(
-    withFieldLabels("use --force to take over"),
-    "use “Take it over” to take over",
-    "an older host",
-  );
 });
 
 Deno.test("advice is reworded where the web UI has another way", () => {
@@ -151,17 +146,13 @@ Deno.test("the text of users and guests stays text", () => {
 
 Deno.test("a command means its VM, whatever that is called", () => {
   const likeAnother = ["db copy", "db (old)", "db;2", "db."];
-  for (const name of [...likeAnother, "first", "there", "virtx", "VM", UUID.replace("6", "7")]) {
+  for (const name of [...likeAnother, "VM", UUID.replace("6", "7")]) {
     const found = inProse(`run virtx vm update ${operandFor(name, UUID)} --autostart yes`);
     assert.deepEqual(found.map((one) => [one.action, one.uuid, one.isRemote]), [[
       "vm update --autostart",
       UUID,
       false,
     ]], name);
-  }
-  // Hosts up to 0.4 write the name as it is.
-  for (const name of likeAnother) {
-    assert.deepEqual(inProse(`run virtx vm start ${name}`, { ...WEB, name }), []);
   }
 });
 

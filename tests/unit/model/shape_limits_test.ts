@@ -11,7 +11,6 @@ import { withNeededLimits, withoutUntrusted } from "../../../lib/model/definitio
 import { validateVmdef } from "../../../lib/model/definition/validate.ts";
 import { DiskBus, DiskDevice, NetModel, NetType } from "../../../lib/model/enums.ts";
 import { allDisks, type Net, vcpus, type Vmdef } from "../../../lib/model/vm.ts";
-import { upgradeObstacles } from "../../../lib/vm/changes/firmware_change.ts";
 import { requireValidClone } from "../../../lib/vm/changes/valid_change.ts";
 import { FOREIGN_DOMAINS, foreignXml } from "../../support/foreign_domains.ts";
 import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
@@ -85,7 +84,7 @@ Deno.test("relaxed_limits is only sent where it is needed, and does not cover wh
   assert.throws(() => definitionFromFlags({ name: "n".repeat(33) }, withNeededLimits(router)), /valid VM/);
 });
 
-Deno.test("threads count as vCPUs, survive --max-cpus, and wait for older hosts", () => {
+Deno.test("threads count as vCPUs, and survive --max-cpus", () => {
   const smt = definitionFromFlags({ cpus: "cores=2,threads=2" }, SMALL_VMDEF);
   assert.equal(vcpus(smt.cpudef), 4);
   const withMax = (maxCpus: string) => {
@@ -93,11 +92,4 @@ Deno.test("threads count as vCPUs, survive --max-cpus, and wait for older hosts"
     return [sockets, cores, threads, online];
   };
   assert.deepEqual(["8", "7", "512"].map(withMax), [[1, 4, 2, 4], [1, 7, 1, 4], [4, 64, 2, 4]]);
-  const older = (capability: string) => capability === "cpu_threads" ? ["old"] : [];
-  assert.match(upgradeObstacles(older, smt, undefined)[0]?.message ?? "", /thread per core .* "old" is not/);
-  assert.equal(upgradeObstacles(older, smt, SMALL_VMDEF).length, 1);
-  assert.deepEqual([upgradeObstacles(older, smt, smt), upgradeObstacles(older, smt, undefined, true)], [
-    [],
-    [],
-  ]);
 });

@@ -4,7 +4,6 @@ import type { SharedAuthority } from "../../../access/shared_authority.ts";
 import type { Signers } from "../../../cluster/signers.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import { DRY_RUN } from "../../../model/dry_run.ts";
-import { VirtxError } from "../../../model/error.ts";
 import type { Issued } from "../../../pki/issued_certificates.ts";
 import {
   ACCESS_LIST_PATH,
@@ -34,13 +33,7 @@ export interface CaUseCases {
 
 /** Operations on the holders of the cluster CA. */
 export function addCaOperations(endpoints: Endpoints, ca: CaUseCases, catchUp: () => Promise<void>): void {
-  const at = () => {
-    const host = ca.signers.any();
-    const old = host &&
-      ca.signers.ranked.find(({ uuid, capabilities }) => uuid === host && !capabilities.has("shared_ca"));
-    if (old) throw new VirtxError("conflict", `Cannot do that yet: upgrade the CA holder ${old.name} first`);
-    return host;
-  };
+  const at = (): string | undefined => ca.signers.any();
   endpoints.add({
     id: "CaStatus",
     access: "viewer",

@@ -25,7 +25,7 @@ const KeptDiskSchema = z.object({
   name: text("The name of that VM"),
   stack: text("The stack of that VM, or empty"),
   teams: z.array(text("A tag")).optional().openapi({
-    description: "The tags of that VM that say who owns the disk, such as team=blue. Older hosts omit it",
+    description: "The tags of that VM that say who owns the disk, such as team=blue",
   }),
   since: timestamp("When it left that VM, or else its last write. 0 if neither is known").optional(),
   host: text("For a local pool, the UUID of its host. Otherwise empty"),

@@ -2,7 +2,6 @@
 import { isDefect } from "../../../diagnostics/defect.ts";
 import { invalidRequest } from "../../../http/body.ts";
 import { respondJson } from "../../../http/respond.ts";
-import { BACKUP_POOLS_CAPABILITY, NFS_MOUNTS_CAPABILITY } from "../../../model/cluster/capabilities.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
 import { fieldIssue, VirtxError } from "../../../model/error.ts";
@@ -61,8 +60,6 @@ export interface PoolChecking extends PoolLookup {
   /** See Pools.assignHost. */
   readonly assignHost: (path: string, host: string | undefined) => Promise<void>;
   readonly nfsMounts?: () => Promise<NfsMounts> | undefined;
-  /** @throws VirtxError conflict: a host lacks the capability */
-  readonly requireEverywhere: (capability: string, what: string) => void;
 }
 
 /** Operations that add, check and forget pools of files. */
@@ -226,7 +223,6 @@ async function requireMountable(
 ): Promise<NfsMounts> {
   const problem = mountPointProblem(path);
   if (problem !== undefined) throw invalidRequest([{ field: "path", message: problem }]);
-  o.requireEverywhere(NFS_MOUNTS_CAPABILITY, "add a pool by its NFS address");
   if (host !== undefined && hostsOf(o, host).names.size === 0) {
     throw new VirtxError("not_found", msg`Cannot add pool ${path}: there is no host ${host}`);
   }
@@ -289,9 +285,8 @@ async function record(
   return verdicts;
 }
 
-/** @throws VirtxError conflict: a VM has a disk in the pool, or an older host could create one */
+/** @throws VirtxError conflict: a VM has a disk in the pool */
 async function requireNoDisks(o: PoolChecking, exchange: Exchange, path: string): Promise<void> {
-  o.requireEverywhere(BACKUP_POOLS_CAPABILITY, "add a pool for backups");
   const { vms = [] } = (await collect(o, exchange)).items.find((pool) => pool.path === path) ?? {};
   if (vms.length === 0) return;
   const names = listed(vms.map((vm) => o.inventory.vm(vm)?.name ?? vm).map(quoteIfNeeded));

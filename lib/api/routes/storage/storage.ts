@@ -240,7 +240,7 @@ function lunJson({ name, path, sizeMiB, refusal, fault, vms }: UsedLun, host: st
     uuid: lunId(name),
     path,
     kind: "lun",
-    type: isIscsi(path) ? "iscsi" : "block", // earlier versions refuse a list with another kind
+    type: isIscsi(path) ? "iscsi" : "block",
     source: name,
     capacity: sizeMiB,
     ...look,
@@ -314,7 +314,6 @@ function mergePools(
       .filter(({ host, health }) => health !== "not_mounted" || host === (best.assigned ?? host));
     const [worst = best.health] = hosts.map(({ health }) => health).sort((a, b) => rank(b) - rank(a));
     const vms = [...new Set(seen.flatMap((pool) => pool.vms))].sort();
-    // The best host may be of an earlier version, which knows of no checks.
     const [failed] = seen.flatMap((pool) => pool.failed_check ?? []).sort((a, b) => b.ts - a.ts);
     return [{
       ...best,
@@ -338,7 +337,7 @@ function commonEncryption(seen: readonly PoolJson[]): PoolJson["encryption"] {
 
 /** The same for pools of volumes. Each host only knows which volumes its own VMs have. */
 function mergeVolumePools(lists: ReadonlyMap<string, PoolListJson>, part: "lvm" | "network"): PoolJson[] {
-  const reason = "it knows no such pool: it has an earlier version, or cannot read /vms";
+  const reason = "it knows no such pool: it may be unable to read /vms";
   const pools = mergePools(
     new Map(Array.from(lists, ([host, list]) => [host, { items: list[part] }])),
     (path) => ({ ...unmounted(path), health: "unusable", reason }),

@@ -180,10 +180,10 @@ export function addVmOperations(
     failures: ["refused", "unavailable", "timeout", "storage"],
   }, async ({ uuid, exchange }) => {
     const vm = hosts?.hasAway(uuid) ? await hosts.getAway(uuid) : await vms.get(uuid);
-    // An older host would refuse this definition when its client sends it back.
-    const isForOlderHost = hostHeader(exchange, HEADERS.loop) !== null &&
+    // openSUSE/virtx forwards without that header, and would lose these when its client sends them back.
+    const isForPrototype = hostHeader(exchange, HEADERS.loop) !== null &&
       hostHeader(exchange, HEADERS.identities) === null;
-    const def = isForOlderHost ? withoutIdentities({ ...vm.def, deletion_protection: undefined }) : vm.def;
+    const def = isForPrototype ? withoutIdentities({ ...vm.def, deletion_protection: undefined }) : vm.def;
     const response = respondJson(200, { ...vm, def });
     response.headers.set("etag", entityTag(definitionTag(vm.def)));
     return response;

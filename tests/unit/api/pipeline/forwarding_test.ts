@@ -245,28 +245,18 @@ Deno.test("a host of the prototype gets no request with a field that it would ig
 
 const IDENTIFIED = { ...SMALL_VMDEF, osdisk: { ...SMALL_VMDEF.osdisk, id: "n1" } };
 
-for (const prototype of [false, true]) {
-  Deno.test(`${prototype ? "the prototype" : "an older host"} takes a definition that a program has read with IDs`, async () => {
-    await using cluster = await ApiCluster.start(2);
-    const accepted: unknown[] = [];
-    await using host = await strangeHost(cluster, async (request) => {
-      const { vmdef } = await request.json();
-      if (!prototype && "id" in vmdef.osdisk) {
-        const errors = [{ field: "vmdef.osdisk.id", message: "is not known" }];
-        return Response.json({ errors }, {
-          status: 400,
-          headers: { "content-type": "application/problem+json" },
-        });
-      }
-      accepted.push(vmdef);
-      return new Response(null, { status: 204 });
-    }, { prototype });
-    const response = await host.a.send("PUT", `/vms/${host.vm}`, { vmdef: IDENTIFIED });
-    assert.deepEqual([response.status, await response.text(), accepted], [204, "", [SMALL_VMDEF]]);
-  });
-}
+Deno.test("the prototype takes a definition that a program has read with IDs", async () => {
+  await using cluster = await ApiCluster.start(2);
+  const accepted: unknown[] = [];
+  await using host = await strangeHost(cluster, async (request) => {
+    accepted.push((await request.json()).vmdef);
+    return new Response(null, { status: 204 });
+  }, { prototype: true });
+  const response = await host.a.send("PUT", `/vms/${host.vm}`, { vmdef: IDENTIFIED });
+  assert.deepEqual([response.status, await response.text(), accepted], [204, "", [SMALL_VMDEF]]);
+});
 
-Deno.test("an older host passes on a definition without the IDs that it would refuse to take back", async () => {
+Deno.test("the prototype passes on a definition without the IDs that it does not know", async () => {
   await using cluster = await ApiCluster.start(2);
   const [a, b] = [cluster.host(0), cluster.host(1)];
   const uuid = await (await b.send("POST", "/vms", { vmdef: IDENTIFIED, host: b.uuid })).json();
@@ -624,22 +614,6 @@ Deno.test("a client that goes away ends a read that was passed on, but not a cha
   assert.deepEqual([gone?.level, /client disconnected/.test(String(gone?.fields["error"]))], ["info", true]);
 });
 
-Deno.test("a host that lacks a route is said to need an upgrade", async () => {
-  await using cluster = await ApiCluster.start(2);
-  await using host = await strangeHost(
-    cluster,
-    () =>
-      Response.json({ code: "no_such_path", detail: "There is no path" }, {
-        status: 404,
-        headers: { "content-type": "application/problem+json" },
-      }),
-  );
-  const response = await host.a.send("POST", `/vms/${host.vm}/tags`, { remove: ["env"] });
-  const { code, detail } = await response.json();
-  assert.deepEqual([response.status, code], [404, "no_such_path"]);
-  assert.match(detail, /^Cannot set and remove tags of VM .*: host "virt2" needs an upgrade/);
-});
-
 Deno.test("each kind of operation has its deadline, and 504 names the host that let it pass", async () => {
   await using cluster = await ApiCluster.start(2);
   const release = Promise.withResolvers<void>();
@@ -803,11 +777,9 @@ Deno.test("lists tell which hosts run what does not heed all that is on shared s
   };
   const peer = cluster.members.get(b.uuid)?.peer;
   assert.ok(peer);
-  const is = (part: { prototype?: boolean; capabilities?: Set<string> }) =>
+  const is = (part: { prototype: boolean }) =>
     cluster.members.set(b.uuid, { peer: { ...peer, ...part }, cstate: HostState.active });
   assert.equal(await runs(), undefined);
-  is({ capabilities: new Set() });
-  assert.equal(await runs(), "earlier");
   is({ prototype: true });
   assert.equal(await runs(), "prototype");
 });

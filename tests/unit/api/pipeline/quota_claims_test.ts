@@ -93,6 +93,7 @@ Deno.test("a new VM counts once, before and after it is listed, also beside othe
 Deno.test("a backup under a disk quota is not sent to a host that cannot charge it", () => {
   const options: Partial<TokenLimitsOptions> = {
     chargesBackups: (vm) => vm !== "old",
+    countsSnapshots: () => true,
     ownersOf: () => ["blue"],
   };
   const limits = new TokenLimits(options as TokenLimitsOptions);
@@ -100,7 +101,7 @@ Deno.test("a backup under a disk quota is not sent to a host that cannot charge 
   const input = { uuid: "old", exchange: { principal } };
   assert.throws(
     () => limits.answer({ backsUp: true } as never, input as never, () => assert.fail(), undefined),
-    { code: "limit_exceeded", message: /until the VM's host is upgraded/ },
+    { code: "limit_exceeded", message: /until the VM's host is secured/ },
   );
 });
 

@@ -3,14 +3,8 @@ import assert from "node:assert/strict";
 import { TeamView } from "../../../../lib/api/privacy/team_view.ts";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
-import {
-  FIELDS_CAPABILITY,
-  mention,
-  msg,
-  safe,
-  withFields,
-  withListFields,
-} from "../../../../lib/model/message.ts";
+import { mention, msg, safe, withFields, withListFields } from "../../../../lib/model/message.ts";
+import { coded } from "../../../../lib/model/message_codes.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import type { VmScope } from "../../../../lib/model/access/vm_scope.ts";
 import { AccessHosts } from "../../access/support/access_hosts.ts";
@@ -24,7 +18,7 @@ const OTHER_VM = "a VM outside your scope is involved; ask an administrator";
 const UNDECLARED = "the details may concern another team; ask an administrator";
 const NEW = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
 
-function viewBeside(others: readonly string[], request?: unknown, areHostsCurrent = true) {
+function viewBeside(others: readonly string[], request?: unknown) {
   const inventory = new Inventory();
   const host = hostEntry();
   inventory.putHost(host);
@@ -33,7 +27,7 @@ function viewBeside(others: readonly string[], request?: unknown, areHostsCurren
     inventory.putVm(vmInfo({ uuid: at === 0 ? OTHER : numberedUuid(10 + at), name, host: host.uuid }));
   }
   const scope = { name: "blue*", private: true } as const;
-  return new TeamView("blue", scope, inventory, { request, areHostsCurrent: () => areHostsCurrent });
+  return new TeamView("blue", scope, inventory, { request });
 }
 
 Deno.test("a declared message is judged by the identity of its subjects", () => {
@@ -54,18 +48,16 @@ Deno.test("a declared message is judged by the identity of its subjects", () => 
   assert.equal(view.message(own), own.text);
 });
 
-Deno.test("a message without fields is hidden, unless an older host may have sent it", () => {
+Deno.test("a message without fields is hidden, also in an operation that an early release has stored", () => {
   const texts = ['it clashes with "db"', "VM db starts first", "cannot lock '/vms/ds/db/disk0.qcow2'"];
   const harmless = "it waits for something";
   for (const view of [viewBeside([]), viewBeside(["db"])]) {
     for (const text of [...texts, harmless]) assert.equal(view.message(text), UNDECLARED, text);
   }
-  for (const text of texts) assert.equal(viewBeside([], {}, false).message(text), UNDECLARED, text);
-  for (const view of [viewBeside([], {}, false), viewBeside(["db"], {}, false)]) {
-    assert.equal(view.message("domain 'db' has it"), OTHER_VM);
-    assert.equal(view.message(harmless), harmless);
+  for (const text of [...texts, "it waits for db"]) {
+    const stored = (detail: string) => ({ op: "VmBoot", vm: OWN, warning: detail, error: { detail } });
+    assert.deepEqual(viewBeside(["db"]).messages(stored(text)), stored(UNDECLARED), text);
   }
-  assert.equal(viewBeside(["db"], { label: "db" }, false).message(texts[0] ?? ""), texts[0]);
 });
 
 Deno.test("an undeclared value is hidden unless the user knows it, whether or not another team has it", () => {
@@ -97,14 +89,14 @@ Deno.test("the team's own files stay visible where the code vouches for them", (
   const view = viewBeside(["db"]);
   const rejected = msg`Cannot import it: ${safe('the manifest names "db" twice')}`;
   assert.equal(view.message(rejected), rejected.text);
-  const warning = '"/vms/ds/before-its-rename.qcow2" may be damaged';
-  const older = viewBeside(["db"], {}, false).messages([{ vm: OWN, warning }, { warning }]);
-  assert.deepEqual(older, [{ vm: OWN, warning }, { warning: UNDECLARED }]);
+  const note = '"/vms/ds/before-its-rename.qcow2" may be damaged';
+  const conditions = [{ vm: OWN, reason: note }, { reason: note }];
+  assert.deepEqual(view.messages({ conditions }), { conditions: [conditions[0], { reason: UNDECLARED }] });
 });
 
 Deno.test("an earlier operation does not show the tag of the team that had the VM", () => {
   const scope = { custom: { name: "team", value: "blue" }, private: true };
-  const view = new TeamView("blue", scope, new Inventory(), { areHostsCurrent: () => true });
+  const view = new TeamView("blue", scope, new Inventory());
   const operation = (tags: string) => ({
     op: "VmCreate",
     ...withFields("warning", safe(`the copy keeps ${tags}`)),
@@ -136,7 +128,7 @@ Deno.test("each text of a list is judged by its own fields", () => {
 Deno.test("a VM that another team is still creating reveals neither its host nor its UUID", () => {
   const claimed = msg`a VM named "${mention.vm("blue2", DELETED)}" is being created on virt2 (${DELETED})`;
   assert.equal(
-    viewBeside([], { name: "blue2" }).message(msg`Cannot create VM "blue2": ${claimed}`),
+    viewBeside([], { name: "blue2" }).message(msg`Cannot create VM "blue2": ${coded("name_taken", claimed)}`),
     "the name is already taken; choose another",
   );
 });
@@ -233,7 +225,7 @@ Deno.test("a private team reads an administrator's refusals, whatever other VMs 
   assert.deepEqual(await failures(blue), await failures(admin));
 });
 
-Deno.test("a forwarded refusal has its fields once all hosts filter them, and is hidden by them", async () => {
+Deno.test("a forwarded refusal has its fields, and is hidden by them", async () => {
   await using hosts = await AccessHosts.create();
   await using signer = await hosts.open({ isSigner: true });
   const { access } = signer;
@@ -268,13 +260,6 @@ Deno.test("a forwarded refusal has its fields once all hosts filter them, and is
   };
   const asOperator = await userOf("otto");
   const asTeam = await userOf("blue", { name: "blue*", private: true });
-  const older = await asOperator();
-  assert.deepEqual([older.detail, older.detail_fields], [owner.vms.obstacle.message, undefined]);
-
-  for (const [uuid, member] of cluster.members) {
-    const capabilities = new Set([...member.peer.capabilities, FIELDS_CAPABILITY]);
-    cluster.members.set(uuid, { ...member, peer: { ...member.peer, capabilities } });
-  }
   assert.partialDeepStrictEqual(await asOperator(), {
     detail_fields: { subjects: [{ kind: "vm", name: "db", uuid: other }] },
     remedies: [{ command: "virtx ha disable db", uuid: other }],

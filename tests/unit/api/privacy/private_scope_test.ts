@@ -371,9 +371,3 @@ Deno.test("a disk quota from 0.3 ignores snapshots until it is resized", async (
   assert.match((await old.send("POST /vms", defined("navy3"))).text, /snapshots 7 MiB/);
   await old.does(...snapshot);
 });
-
-Deno.test("under --compat 0.3, no disk quota counts snapshots", async () => {
-  await using started = await teamScene({ args: ["--compat", "0.3"] });
-  const team = await started.team("new", { name: "navy*", limits: { disk: 16 } });
-  assert.equal((await team.does("GET /quota")).space.ignoressnapshots, true);
-});

@@ -25,8 +25,9 @@ function known() {
   return inventory;
 }
 
-Deno.test("a reason that names another VM is replaced, and all others stay", () => {
+Deno.test("a text in data that names another VM is replaced, and all others stay", () => {
   const view = new TeamView("blue", SCOPE, known());
+  const shown = (why: string) => Object(view.messages({ why })).why;
   const subject = 'Cannot create VM "blue2"';
   for (
     const reason of [
@@ -34,18 +35,13 @@ Deno.test("a reason that names another VM is replaced, and all others stay", () 
       `"/vms/ds/x.qcow2" belongs to ${OTHER}`,
       'it is needed by a disk of VM "long-gone" in the trash',
       `it belongs to VM ${DELETED} of host virt1`,
-      "VM db starts before it",
       "domain 'db' already exists",
-      "guests run without their leases: blue1, red1; stop them",
     ]
   ) {
-    assert.equal(view.message(reason), HIDDEN, reason);
-    assert.equal(view.message(`${subject}: ${reason}`), `${subject}: ${HIDDEN}`);
+    assert.equal(shown(reason), HIDDEN, reason);
+    assert.equal(shown(`${subject}: ${reason}`), `${subject}: ${HIDDEN}`);
   }
-  assert.equal(
-    view.message('Cannot create VM "db": A VM named db already exists on virt1'),
-    "the name is already taken; choose another",
-  );
+  assert.equal(shown('Cannot create VM "db": A VM named db already exists on virt1'), HIDDEN);
   for (
     const text of [
       `${subject}: host "virt1" has no room for VM "blue2"`,
@@ -53,7 +49,7 @@ Deno.test("a reason that names another VM is replaced, and all others stay", () 
       "The VM is running, and its db is busy",
       `Cannot find VM ${OTHER}: there is no such VM`,
     ]
-  ) assert.equal(view.message(text), text);
+  ) assert.equal(shown(text), text);
   const typed = { description: 'a copy of VM "red1"' };
   assert.deepEqual(view.messages({ def: typed, why: ['see VM "red1"'] }), { def: typed, why: [HIDDEN] });
 });

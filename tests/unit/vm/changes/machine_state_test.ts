@@ -153,7 +153,6 @@ Deno.test("each generation of a VM has its own state in the trash", async (t) =>
     assert.deepEqual(await win.read(), all("saved"));
     await assert.rejects(trash.restore(first), /exists; move it away first, or .* --name NAME/);
     await win.remove({ now: true });
-    assert.deepEqual(await storage.tpm.read(tpm), bytes("first"), "where hosts of 0.3.0 look for it");
     assert.deepEqual((await trash.restore(first)).warnings, []);
     assert.deepEqual([await win.read(), await trash.list(), win.strays()], [all("first"), [], []]);
   });

@@ -4,7 +4,6 @@ import { withCloudInstance } from "../../../../lib/domain_xml/copies/cloud_insta
 import { showDomain } from "../../../../lib/domain_xml/show.ts";
 import { withUserData } from "../../../../lib/domain_xml/user_data.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
-import { upgradeObstacles } from "../../../../lib/vm/changes/firmware_change.ts";
 import { planSeed } from "../../../../lib/vm/guest/seed_plan.ts";
 import { userDataToBoot } from "../../../../lib/vm/changes/user_data.ts";
 import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
@@ -38,11 +37,4 @@ Deno.test("a lost key keeps down only a guest that has yet to get its user-data"
   assert.ok(instance);
   assert.equal(await boot(withCloudInstance(xml, instance)), undefined);
   assert.match(warnings.join(), /starts without its user-data/);
-});
-
-Deno.test("user-data and kept disks wait for all hosts", () => {
-  const def = { ...DEF, osdisk: { ...DEF.osdisk, keep: true } };
-  const fields = upgradeObstacles(() => ["old"], def, SMALL_VMDEF).map(({ field }) => field);
-  assert.deepEqual(fields, ["vmdef.user_data", "vmdef.disks"]);
-  assert.deepEqual(upgradeObstacles(() => ["old"], def, def), []);
 });

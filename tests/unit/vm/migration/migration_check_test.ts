@@ -297,6 +297,7 @@ const SEEDED: readonly {
   },
   {
     what: "no UEFI",
+    guest: { parts: ["firmware:efi"] },
     code: "firmware",
     says: /not have UEFI firmware/,
     libvirt: {
@@ -313,13 +314,13 @@ const SEEDED: readonly {
     what: "no swtpm",
     code: "lacking",
     says: /not have the TPM emulator/,
-    guest: { devices: [{ kind: "tpm", type: "emulator" }, { kind: "video", type: "virtio" }] },
+    guest: { parts: ["tpm:emulator", "video:virtio"] },
   },
   {
     what: "QEMU without SPICE",
     code: "lacking",
     says: /not have the display spice/,
-    guest: { devices: [{ kind: "graphics", type: "vnc" }, { kind: "graphics", type: "spice" }] },
+    guest: { parts: ["graphics:vnc", "graphics:spice"] },
     libvirt: {
       domainCapabilities: () =>
         Promise.resolve(
@@ -591,7 +592,6 @@ Deno.test("the properties that tie a guest to certain hosts are read from libvir
   assert.equal(live.unmovable.length, 1);
   assert.match(live.unmovable[0] ?? "", /^a qemu-vdagent channel, .*migrate it cold, or remove the channel/);
   assert.deepEqual([live.bound, live.local], [[], []]);
-  assert.deepEqual(live.devices, [{ kind: "graphics", type: "vnc" }, { kind: "video", type: "virtio" }]);
 });
 
 Deno.test("CPU features for which QEMU refuses a live migration are found beforehand", () => {

@@ -63,9 +63,3 @@ Deno.test("a migration on the main connection ends before it can have sent 32 Gi
   assert.deepEqual([28, 29].map((sent) => action(LIVE, sent)), ["none", "giveup"]);
   assert.equal(action(POST_COPY, 21, 5), "none", "post-copy of an earlier process is left alone");
 });
-
-Deno.test("an earlier virtxd is told how to move a large guest", () => {
-  assert.match(rekeying.adviceToSource({ ...guest(64), tls: undefined }) ?? "", /without --connections/);
-  assert.equal(rekeying.adviceToSource({ ...guest(4), tls: undefined }), undefined);
-  assert.equal(rekeying.adviceToSource(guest(64)), undefined);
-});
