@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Dependency } from "../setup/uninstall/dependency.ts";
-import { CORE_FOR_DOWNGRADE } from "../setup/uninstall/for_downgrade.ts";
 import { CORE_FOR_LIBVIRT } from "../setup/uninstall/for_libvirt.ts";
-import { ACCOUNTS_DEPENDENCIES } from "./accounts/uninstall.ts";
 import { ADOPTION_DEPENDENCIES } from "./adoption/uninstall.ts";
 import { BACKUPS_DEPENDENCIES } from "./backups/uninstall.ts";
 import { HA_DEPENDENCIES } from "./ha/uninstall.ts";
@@ -14,11 +12,10 @@ import { NOTIFICATIONS_DEPENDENCIES } from "./notifications/uninstall.ts";
 import { REPLICATION_DEPENDENCIES } from "./replication/uninstall.ts";
 import { SNAPSHOT_JOBS_DEPENDENCIES } from "./snapshot_jobs/uninstall.ts";
 import { SNAPSHOT_LIST_DEPENDENCIES } from "./snapshot_list/uninstall.ts";
-import { TEAMS_DEPENDENCIES } from "./teams/uninstall.ts";
 
 /** By directory: what each feature leaves in the way of `virtxd uninstall`, or why it leaves nothing. */
 export const FEATURE_DEPENDENCIES: Readonly<Record<string, readonly Dependency[] | string>> = {
-  accounts: ACCOUNTS_DEPENDENCIES,
+  accounts: "only virtxd has logins",
   adoption: ADOPTION_DEPENDENCIES,
   backups: BACKUPS_DEPENDENCIES,
   bottlenecks: "only reads",
@@ -40,7 +37,7 @@ export const FEATURE_DEPENDENCIES: Readonly<Record<string, readonly Dependency[]
   snapshot_jobs: SNAPSHOT_JOBS_DEPENDENCIES,
   snapshot_list: SNAPSHOT_LIST_DEPENDENCIES,
   support_bundle: "only reads",
-  teams: TEAMS_DEPENDENCIES,
+  teams: "only limits what virtxd itself allows",
   tunnels: "a tunnel ends with its connection",
 };
 
@@ -48,5 +45,4 @@ export const FEATURE_DEPENDENCIES: Readonly<Record<string, readonly Dependency[]
 export const DEPENDENCIES: readonly Dependency[] = [
   ...Object.values(FEATURE_DEPENDENCIES).flatMap((declared) => typeof declared === "string" ? [] : declared),
   ...CORE_FOR_LIBVIRT,
-  ...CORE_FOR_DOWNGRADE,
 ];

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { PREVIOUS_VERSION } from "../../lib/model/cluster/previous_release.ts";
 import { allowNetworkAgent } from "../../scripts/lab/bare_host.ts";
 import { CREATE, Desk } from "../long/support/desk.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
@@ -25,7 +26,7 @@ Deno.test("uninstall names what is in the way, and returns a single host to plai
 
   await step("a new host has no obstacle, whatever its destination", async () => {
     assert.deepEqual((await uninstallFindings(host)).obstacle, {});
-    assert.deepEqual((await uninstallFindings(host, "--downgrade", "0.1.0")).obstacle, {});
+    assert.deepEqual((await uninstallFindings(host, "--downgrade", PREVIOUS_VERSION)).obstacle, {});
   });
 
   await step("an obstacle names its VMs, and nothing is changed", async () => {
@@ -51,30 +52,10 @@ Deno.test("uninstall names what is in the way, and returns a single host to plai
     assert.equal(await desk.must("virtx vm list -o name"), "my db\nweb1");
   });
 
-  await step("a downgrade has the obstacles of each version that it passes", async () => {
-    await desk.must(`virtx user invite ada --role admin
-      virtx user disable ada
-      virtx backup protect web1 "$(ls /vms/ds/.virtxd/backups/${uuid} | head -1)"
-      mkdir -p /etc/virtxd; echo 'guest-shutdown-timeout = "1m"' >>/etc/virtxd/virtxd.toml`);
-    const found = async (version: string) =>
-      Object.keys((await uninstallFindings(host, "--downgrade", version)).obstacle).sort();
-    const of06 = ["Disabled accounts", "Settings that 0.6.0 does not know"];
-    const of05 = [...of06, "Accounts, while this host holds the CA", "Protected backups"];
-    assert.deepEqual(await found("0.6.0"), of06);
-    assert.deepEqual(await found("0.5.0"), of05.sort());
-    assert.deepEqual(
-      await found("0.1.0"),
-      [...of05, "Backup jobs that name their VMs", "VMs on managed networks"].sort(),
-    );
-  });
-
-  await step("a downgrade removes the unit that 0.6.0 cannot serve, and virtxd goes on", async () => {
-    await desk.must(`virtx user delete ada --yes
-      sed -i /guest-shutdown-timeout/d /etc/virtxd/virtxd.toml
-      test -e /etc/systemd/system/virtxd-guests.service
-      virtxd uninstall --downgrade 0.6.0 --yes
-      test ! -e /etc/systemd/system/virtxd-guests.service
-      virtx vm list`);
+  await step("a downgrade has none of these obstacles, and virtxd goes on", async () => {
+    const said = await desk.must(`virtxd uninstall --downgrade ${PREVIOUS_VERSION} --yes`);
+    assert.ok(said.includes(`Now install ${PREVIOUS_VERSION}`), said);
+    await desk.must("test -e /etc/systemd/system/virtxd-guests.service; virtx vm list");
   });
 
   await step("the manual's steps leave no trace, and keep a VM's data, UEFI variables and TPM", async () => {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { PREVIOUS_VERSION } from "../../lib/model/cluster/previous_release.ts";
 import { joinCommand } from "../../scripts/lab/bare_host.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
@@ -39,7 +40,7 @@ Deno.test("uninstall takes a cluster with leases apart, also if it is killed, an
     assert.deepEqual(warning, { "Other hosts that stay in the cluster": ["virt1"] });
     const elsewhere = await uninstallFindings(one.host);
     assert.deepEqual(Object.keys(elsewhere.obstacle).filter((what) => !what.includes("CA")), []);
-    await uninstallFindings(two.host, "--downgrade", "0.1.0");
+    await uninstallFindings(two.host, "--downgrade", PREVIOUS_VERSION);
   });
 
   const killAfter = async (point: string): Promise<void> => {

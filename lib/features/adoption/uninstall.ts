@@ -13,12 +13,4 @@ export const ADOPTION_DEPENDENCIES: readonly Dependency[] = [
       return items.filter(({ pool }) => pool !== "").map(({ directory }) => directory);
     },
   },
-  {
-    matters: "0.4.0",
-    kind: "warning",
-    what: "VMs with adopted disks",
-    effect: "0.4.0 does not know their former paths.",
-    todo: "Stop and start those that were adopted while running, and take a full backup of each.",
-    find: (host) => host.vmsWhere(({ former_paths }) => former_paths?.length),
-  },
 ];

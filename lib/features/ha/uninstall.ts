@@ -13,11 +13,4 @@ export const HA_DEPENDENCIES: readonly Dependency[] = [
     todo: "Run `virtx ha disable`.",
     find: protectedVms,
   },
-  {
-    matters: "0.1.0",
-    kind: "warning",
-    what: "The tag for HA",
-    effect: "Other hosts still count on this one for failover.",
-    todo: "After the downgrade, run `serf tags -delete ha`.",
-  },
 ];

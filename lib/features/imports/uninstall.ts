@@ -16,21 +16,4 @@ export const IMPORTS_DEPENDENCIES: readonly Dependency[] = [
     todo: "Run the plan again, or revert it.",
     find: unfinishedImports,
   },
-  {
-    matters: "0.5.0",
-    kind: "obstacle",
-    what: "Unfinished imports",
-    effect: "0.5.0 cannot finish those from Proxmox.",
-    todo: "Let the plan end.",
-    find: unfinishedImports,
-  },
-  {
-    matters: "0.5.0",
-    kind: "obstacle",
-    what: "Logins to Proxmox nodes",
-    effect: "0.5.0 cannot read or delete them.",
-    todo: "Run `virtx import logout`.",
-    find: (host) =>
-      host.ifSecured("GET /import-logins", ({ items }) => items.filter((url) => url.startsWith("ssh:"))),
-  },
 ];

@@ -12,12 +12,4 @@ export const ISOLATION_DEPENDENCIES: readonly Dependency[] = [
     todo: "Stop them.",
     find: isolatedVms,
   },
-  {
-    matters: "0.5.0",
-    kind: "warning",
-    what: "Isolated VMs",
-    effect: "0.5.0 can connect their NICs again.",
-    todo: "Stop them, or move them to an upgraded host.",
-    find: isolatedVms,
-  },
 ];

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { NFS_MOUNTS_CAPABILITY } from "../../model/cluster/capabilities.ts";
 import type { Dependency } from "../../setup/uninstall/dependency.ts";
 import { ownMounts } from "./server/units.ts";
 
@@ -14,16 +13,6 @@ export const NAS_DEPENDENCIES: readonly Dependency[] = [
     what: "NFS pools that virtxd has mounted",
     effect: "Their mount units stay. A mount that fails at boot is no longer tried again.",
     todo: "To unmount one that no VM needs, forget the pool first.",
-    find: mountPoints,
-  },
-  {
-    matters: "0.6.0",
-    kind: "warning",
-    what: "NFS pools that virtxd has mounted",
-    capabilities: [NFS_MOUNTS_CAPABILITY],
-    effect:
-      "systemd goes on mounting them at boot, but 0.6.0 neither retries nor removes a mount. It lists " +
-      "a pool of a single host as missing on the others.",
     find: mountPoints,
   },
 ];

@@ -30,37 +30,6 @@ export const NETWORKS_DEPENDENCIES: readonly Dependency[] = [
       await removeDataPlane(tools);
     },
   },
-  {
-    matters: "0.4.0",
-    kind: "obstacle",
-    what: "Extra addresses, NAT addresses, and forwards with a port list or `--nic`",
-    effect: "0.4.0 refuses these settings.",
-    todo: "Remove them.",
-    find: async (host) => [
-      ...await host.vmsWhere(({ def }) => def.nets.some((net) => net.extra_ips?.length)),
-      ...namesOf(await host.get("GET /networks"), (network) => network.nat_addresses?.length),
-      ...namesOf(await host.get("GET /port-forwards"), ({ ports, mac }) => ports.includes(",") || mac),
-    ],
-  },
-  {
-    matters: "0.3.0",
-    kind: "warning",
-    what: "VMs on managed networks",
-    effect:
-      "0.3.0 has no port forwards, blocking rules, named peers or a network's group. While the cluster " +
-      "has blocking rules or such a group, it starts no VM on a managed network. Guests keep their last " +
-      "rules until a reboot, or `nft delete table bridge virtxd-downgrade`.",
-    todo: "Move those that need any of these to an upgraded host.",
-    find: vmsOnManagedNetworks,
-  },
-  {
-    matters: "0.2.0",
-    kind: "obstacle",
-    what: "VMs on managed networks",
-    effect: "0.2.0 has none.",
-    todo: "Move them to an upgraded host. Then disable `virtxd-network`, and reboot.",
-    find: vmsOnManagedNetworks,
-  },
 ];
 
 /** Whether the network agent has ever had a plan on this host. */

@@ -12,12 +12,4 @@ export const SNAPSHOT_JOBS_DEPENDENCIES: readonly Dependency[] = [
     effect: "They neither take nor delete snapshots on this host any more.",
     find: enabledJobs,
   },
-  {
-    matters: "0.3.0",
-    kind: "warning",
-    what: "Snapshot jobs",
-    effect: "0.3.0 does not run them.",
-    todo: "Move the VMs that need them to an upgraded host.",
-    find: enabledJobs,
-  },
 ];

@@ -19,12 +19,4 @@ export const SNAPSHOT_LIST_DEPENDENCIES: readonly Dependency[] = [
     todo: "Run `virtx snapshot delete`, which merges each disk back into one file.",
     find: vmsWithSnapshots,
   },
-  {
-    matters: "0.4.0",
-    kind: "warning",
-    what: "VMs with snapshots",
-    effect: "0.4.0 does not know that a snapshot can hold a detached or replaced disk.",
-    todo: "Delete those that do.",
-    find: vmsWithSnapshots,
-  },
 ];

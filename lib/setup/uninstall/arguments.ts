@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { paragraph, section } from "../../cli/help/layout.ts";
+import { PREVIOUS_VERSION } from "../../model/cluster/previous_release.ts";
 import { didYouMean } from "../../model/suggest.ts";
-import { type Destination, EARLIER_RELEASES } from "./dependency.ts";
+import type { Destination } from "./dependency.ts";
 
 export interface UninstallOptions {
   readonly destination: Destination;
@@ -34,9 +35,10 @@ export function parseUninstallArguments(args: readonly string[]): UninstallReque
       json = true;
     } else if (arg === "--downgrade") {
       const wanted = rest.shift();
-      const release = EARLIER_RELEASES.find((known) => known === wanted || known === `${wanted}.0`);
-      if (release === undefined) return mistake(`--downgrade needs one of ${EARLIER_RELEASES.join(", ")}`);
-      destination = release;
+      if (wanted !== PREVIOUS_VERSION && `${wanted}.0` !== PREVIOUS_VERSION) {
+        return mistake(`--downgrade needs ${PREVIOUS_VERSION}, the only version that a host can go back to`);
+      }
+      destination = PREVIOUS_VERSION;
     } else return mistake(`it takes no argument ${arg}${didYouMean(arg, FLAGS)}`);
   }
   if (json && !isDryRun) return mistake("--output needs --dry-run");
@@ -46,7 +48,7 @@ export function parseUninstallArguments(args: readonly string[]): UninstallReque
 export function uninstallHelp(): string {
   return [
     paragraph(
-      "Returns this host to plain libvirt, or prepares it for an earlier version of virtxd. It lists what " +
+      "Returns this host to plain libvirt, or prepares it for the previous version. It lists what " +
         "depends on this version, and changes nothing while there is an obstacle. Otherwise it asks you, " +
         "and removes virtxd's traces from the host and the disks. VMs and backups stay, and guests keep " +
         "running. It can be repeated after an interruption.",
@@ -61,7 +63,7 @@ export function uninstallHelp(): string {
     ]),
     section("Examples", [
       ["virtxd uninstall --dry-run", "What would stop working without virtxd."],
-      [`virtxd uninstall --downgrade ${EARLIER_RELEASES[0]}`, "Before you install that version again."],
+      [`virtxd uninstall --downgrade ${PREVIOUS_VERSION}`, "Before you install that version again."],
     ]),
   ].join("\n");
 }

@@ -3,19 +3,14 @@
  * What ties a host to virtxd, or to this version of it. The core and each feature declare their own, and
  * `virtxd uninstall` and the manual's table both read these declarations.
  */
-import { versionNumber } from "../../model/version_number.ts";
+import type { PREVIOUS_VERSION } from "../../model/cluster/previous_release.ts";
 import type { SetupTools } from "../setup_tools.ts";
 import type { HostSurvey } from "./host_survey.ts";
 
-/** The releases to which a host can go back, newest first. */
-export const EARLIER_RELEASES = ["0.6.0", "0.5.0", "0.4.0", "0.3.0", "0.2.0", "0.1.0"] as const;
-export type EarlierRelease = (typeof EARLIER_RELEASES)[number];
-
 /** What a host is left with. */
-export type Destination = "libvirt" | EarlierRelease;
+export type Destination = "libvirt" | typeof PREVIOUS_VERSION;
 
 interface Declaration {
-  /** A release also stands for all before it. */
   readonly matters: Destination;
   /** What it is, as a heading for the names that are found. */
   readonly what: string;
@@ -49,11 +44,6 @@ export interface Trace extends Declaration {
 }
 
 export type Dependency = Caveat | Trace;
-
-export function mattersFor({ matters }: Dependency, destination: Destination): boolean {
-  if (matters === "libvirt" || destination === "libvirt") return matters === destination;
-  return versionNumber(destination) <= versionNumber(matters);
-}
 
 /** The names of some objects, for a {@link Finder}. */
 export function namesOf<Item extends { readonly name: string }>(

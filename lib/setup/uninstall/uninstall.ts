@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The two ways back: to plain libvirt, and to an earlier release.
+ * The two ways back: to plain libvirt, and to the previous release.
  *
  * 1. Find the dependencies that this host has. An obstacle ends the command, and so does a dry run.
  * 2. Remove the traces that need virtxd for that, such as those in the disks.
@@ -17,7 +17,7 @@ import { requireRoot } from "../examination.ts";
 import { stopVirtxd } from "../host_removal.ts";
 import type { Report } from "../report.ts";
 import { allOrNothing } from "../setup_tools.ts";
-import { type Dependency, type Destination, mattersFor, type Trace } from "./dependency.ts";
+import { type Dependency, type Destination, type Trace } from "./dependency.ts";
 import { findAll, type Finding } from "./findings.ts";
 import { HostSurvey } from "./host_survey.ts";
 
@@ -36,7 +36,7 @@ export interface UninstallRun {
 export async function uninstall(run: UninstallRun): Promise<boolean> {
   requireRoot();
   const { destination, report } = run;
-  const dependencies = run.dependencies.filter((one) => mattersFor(one, destination));
+  const dependencies = run.dependencies.filter(({ matters }) => matters === destination);
   const traces = dependencies.filter((one) => one.kind === "trace");
   using server = new Server({
     endpoints: DEFAULT_ENDPOINTS,

@@ -4,17 +4,16 @@ import project from "../../../deno.json" with { type: "json" };
 import { SERVER_FEATURES } from "../../../lib/features/server.ts";
 import { DEPENDENCIES, FEATURE_DEPENDENCIES } from "../../../lib/features/uninstall.ts";
 import { NUMBERED_CAPABILITIES } from "../../../lib/model/cluster/numbered_capabilities.ts";
+import { PREVIOUS_VERSION } from "../../../lib/model/cluster/previous_release.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { parseUninstallArguments } from "../../../lib/setup/uninstall/arguments.ts";
-import {
-  type Dependency,
-  type Destination,
-  EARLIER_RELEASES,
-  mattersFor,
-} from "../../../lib/setup/uninstall/dependency.ts";
+import type { Dependency } from "../../../lib/setup/uninstall/dependency.ts";
 import { findAll } from "../../../lib/setup/uninstall/findings.ts";
 import type { HostSurvey } from "../../../lib/setup/uninstall/host_survey.ts";
 import { ROOT } from "../../../scripts/paths.ts";
+
+/** How many numbered capabilities the previous release has. A downgrade loses the others. */
+const PREVIOUS_CAPABILITY_COUNT = 8;
 
 function directoriesIn(path: string): string[] {
   return [...Deno.readDirSync(`${ROOT}/${path}`)].filter((one) => one.isDirectory).map(({ name }) => name)
@@ -27,32 +26,24 @@ Deno.test("each feature declares what it leaves in the way of an uninstall, or w
 });
 
 Deno.test("a feature that stores cluster objects declares dependencies", async () => {
+  // Their objects mean nothing without virtxd.
+  const harmless = ["accounts", "teams"];
   let storing = 0;
   for (const [name, declared] of Object.entries(FEATURE_DEPENDENCIES)) {
     const entry = await Deno.readTextFile(`${ROOT}/lib/features/${name}/server.ts`).catch(() => "");
     if (!entry.includes("objectKinds")) continue;
     storing++;
-    assert.notEqual(typeof declared, "string", name);
+    assert.equal(typeof declared === "string", harmless.includes(name), name);
   }
   assert.equal(storing, SERVER_FEATURES.filter(({ objectKinds }) => objectKinds).length);
 });
 
 Deno.test("each new capability is named by a dependency, which says what a downgrade loses", () => {
   const named = DEPENDENCIES.flatMap(({ capabilities = [] }) => capabilities);
-  assert.deepEqual([...new Set(named)].sort(), NUMBERED_CAPABILITIES.toSorted());
-});
-
-Deno.test("EARLIER_RELEASES has each recorded release but this one", () => {
-  const recorded = directoriesIn("tests/fixtures/releases").map((name) => name.replace(/-first$/, ""));
-  assert.deepEqual(EARLIER_RELEASES.toReversed(), recorded.filter((name) => name !== project.version));
-});
-
-Deno.test("a downgrade includes the dependencies of each version that it passes, and none of libvirt's", () => {
-  const passed = (destination: Destination) =>
-    new Set(DEPENDENCIES.filter((one) => mattersFor(one, destination)).map(({ matters }) => matters));
-  assert.deepEqual(passed("libvirt"), new Set(["libvirt"]));
-  assert.deepEqual(passed("0.6.0"), new Set(["0.6.0"]));
-  assert.deepEqual(passed("0.4.0"), new Set(["0.6.0", "0.5.0", "0.4.0"]));
+  assert.deepEqual(
+    [...new Set(named)].sort(),
+    NUMBERED_CAPABILITIES.slice(PREVIOUS_CAPABILITY_COUNT).toSorted(),
+  );
 });
 
 Deno.test("findAll takes a failed check for an obstacle, unless only a warning depends on it", async () => {
@@ -78,14 +69,15 @@ Deno.test("parseUninstallArguments reads its flags, and names what is wrong", ()
   const parse = (line: string) => parseUninstallArguments(line.split(" ").filter((word) => word !== ""));
   const plain = { kind: "uninstall", destination: "libvirt", isDryRun: false, yes: false, json: false };
   assert.deepEqual(parse(""), plain);
-  assert.deepEqual(parse("--downgrade=0.5 -y"), { ...plain, destination: "0.5.0", yes: true });
+  assert.deepEqual(parse("--downgrade=0.7 -y"), { ...plain, destination: PREVIOUS_VERSION, yes: true });
   assert.deepEqual(parse("-o json --dry-run"), { ...plain, isDryRun: true, json: true });
   assert.deepEqual(parse("--bogus -h"), { kind: "help" });
   const mistakes = {
-    "--downgrade": /needs one of 0\.6\.0/,
-    "--downgrade --yes": /needs one of/,
-    "--downgrade=": /needs one of/,
-    [`--downgrade ${project.version}`]: /needs one of/,
+    "--downgrade": /needs 0\.7\.0/,
+    "--downgrade 0.6.0": /the only version/,
+    "--downgrade --yes": /the only version/,
+    "--downgrade=": /the only version/,
+    [`--downgrade ${project.version}`]: /the only version/,
     "0.6.0": /takes no argument 0\.6\.0/,
     "--dryrun": /--dry-run/,
     "-o yaml --dry-run": /only supports json/,
