@@ -52,8 +52,6 @@ export class CaHolders {
   async choose(hosts: readonly string[] | "auto", mode: Mode = {}): Promise<void> {
     const { ca, nameOf, pause } = this.#o;
     await ca.change(CANNOT, (state) => {
-      const old = state.holders.find((host) => this.#isOld(host));
-      if (old) throw new VirtxError("conflict", `upgrade or remove the holder ${nameOf(old)} first`);
       if (hosts === "auto") return this.#filled({ ...state, mode: "auto" });
       for (const host of hosts.filter((host) => !state.holders.includes(host))) {
         const obstacle = this.#obstacle(state, host);
@@ -116,10 +114,7 @@ export class CaHolders {
 
   #filled(state: CaState): CaState {
     const missing = AUTO_HOLDERS - state.holders.length;
-    // An earlier version would erase the list of holders with its next change.
-    if (state.mode !== "auto" || missing <= 0 || state.holders.some((host) => this.#isOld(host))) {
-      return state;
-    }
+    if (state.mode !== "auto" || missing <= 0) return state;
     const candidates = [...this.#o.cluster.hosts()].map(({ peer }) => peer.uuid)
       .filter((host) => !state.holders.includes(host) && this.#obstacle(state, host) === undefined);
     return withHolders(state, candidates.sort().slice(0, missing));
@@ -127,8 +122,9 @@ export class CaHolders {
 
   /** Why a host cannot become a holder now. */
   #obstacle({ former }: CaState, host: string): string | undefined {
+    if (this.#o.cluster.member(host)?.peer.isTooOld) return "has to be upgraded first";
     if (!this.#isUp(host)) return "is down, lacks the shared storage, or is not a member";
-    if (this.#isOld(host)) return "runs an earlier version of virtxd";
+    if (this.#isUnsecured(host)) return "is not secured";
     return (former[host] ?? 0) > this.#o.clock() ? "is leaving the cluster" : undefined;
   }
 
@@ -137,7 +133,7 @@ export class CaHolders {
     return host === self || (cluster.member(host)?.cstate === HostState.active && !signers.isImpaired(host));
   }
 
-  #isOld(host: string): boolean {
+  #isUnsecured(host: string): boolean {
     const peer = this.#o.cluster.member(host)?.peer;
     return peer !== undefined && !peer.capabilities.has("shared_ca");
   }

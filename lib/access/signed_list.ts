@@ -42,7 +42,7 @@ const Token = z.object({
 const AccountState = z.looseObject({
   /** Set until the person has chosen a password. */
   invitation: z.object({ hash: Sha256, expires: Time }).optional(),
-  /** Who has made the invitation. Earlier versions did not record that. */
+  /** Who has made the invitation. A stored one may lack it. */
   invitedBy: z.string().optional(),
   /** Set if the invitation only replaces the password. */
   keepsSecondFactor: z.boolean().optional(),
@@ -148,9 +148,9 @@ const Oidc = z.object({
   }),
   /** Apart from `roles`, so that a version that cannot enforce a scope gives no access. */
   groups: Groups,
-  /** Apart from `groups`, all of which 0.3 would reject for one scope that it does not know. */
+  /** Groups with a private scope are stored apart. */
   privateGroups: Groups,
-  /** Likewise for 0.4. */
+  /** Likewise for those with grants. */
   grantedGroups: Groups,
 }).transform(({ privateGroups, grantedGroups, ...settings }): OidcSettings =>
   privateGroups || grantedGroups
@@ -179,9 +179,9 @@ const List = z.object({
   number: z.int().min(1),
   writes: z.array(z.string()).optional(),
   tokens: z.array(Token),
-  /** Tokens that are limited to certain VMs. Earlier versions, which know no limits, refuse them. */
+  /** Tokens that are limited to certain VMs. They are stored apart. */
   limited: z.array(LimitedToken).optional(),
-  /** Tokens that are limited otherwise. Versions that know only `limited` refuse them as well. */
+  /** Tokens that are limited otherwise. */
   confined: z.array(ConfinedToken).optional(),
   /** Client certificates. They are public, so no version may find them among the hashes of secrets. */
   certified: z.array(CertifiedToken).optional(),

@@ -3,6 +3,7 @@ import { createPublicKey, X509Certificate } from "node:crypto";
 import type { Logger } from "../diagnostics/log.ts";
 import { changeHostUuid } from "../libvirt/host_uuid.ts";
 import type { Peer } from "./members/ports.ts";
+import type { VersionRefusal } from "./members/version_gate.ts";
 import { HostState } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { type MessageLike, msg } from "../model/message.ts";
@@ -59,6 +60,8 @@ export interface AdmissionOptions {
   readonly trusted: () => string;
   /** Serf's keys in base64, the one in use first. @throws VirtxError unavailable */
   readonly serfKeys: () => Promise<readonly string[]>;
+  /** Why a new host would refuse to start beside the members, if it would. */
+  readonly versionRefusal: () => Promise<VersionRefusal | undefined>;
   readonly log: Logger;
 }
 
@@ -135,10 +138,12 @@ export class Admission {
     if (await authority.read() === undefined) notHere();
     const { host, names, addresses, tlsKey, signingKey } = request;
     const invitee = { host, name, request: JSON.stringify([host, names, addresses, tlsKey, signingKey]) };
+    const refusal = await this.#o.versionRefusal();
     try {
       // The token is checked first: signatures take time, and nobody without a token may cause that work.
       await invitations.use(new Uint8Array(Buffer.from(secret, "hex")), invitee, (isFirst) => {
         requirePossession(request, secret);
+        if (refusal) throw new VirtxError("conflict", `${refusal.what}: ${refusal.todo}`);
         this.#requireValid(host);
         const isMember = earlier !== undefined && provesHost(earlier, request, this.trusted);
         if (isFirst) this.#requireFree({ ...request, name, isMember });

@@ -14,7 +14,7 @@ const Stored = z.object({
   replaced: z.int(),
   /** The new key of a replacement that is not finished. */
   next: z.string().optional(),
-  /** When that key was made. Earlier versions do not write this. */
+  /** When that key was made. A stored file may lack it. */
   made: z.int().optional(),
 });
 

@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { isDefect } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import type { Mode } from "../model/dry_run.ts";
-import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
 import { type MessageLike, msg } from "../model/message.ts";
 import {
   phaseOf,
@@ -59,7 +59,7 @@ export interface RecertificationOptions {
   readonly hasNewcomer: () => boolean;
   /**
    * Makes another host trust exactly these authorities, and get its certificates from the first of them.
-   * @throws VirtxError not_found if it runs an earlier version; why it cannot
+   * @throws VirtxError why it cannot
    */
   readonly adopt: (peer: Peer, authorities: string) => Promise<void>;
   /** Waits. Returns false if virtxd is stopping. */
@@ -204,15 +204,7 @@ export class Recertification {
   ): Promise<readonly string[]> {
     try {
       await adoptHere(authorities);
-      const obstacles = await this.#tell(authorities);
-      // They do not re-sign their VMs, which could then not fail over.
-      const old = this.#o.ca.state?.urgent
-        ? []
-        : this.#o.others().filter(({ peer }) => peer && !peer.capabilities.has("shared_ca"));
-      return [
-        ...obstacles.map(({ reason }) => reason),
-        ...old.map(({ name }) => `${name} has to be upgraded`),
-      ];
+      return (await this.#tell(authorities)).map(({ reason }) => reason);
     } catch (error) {
       if (isDefect(error)) throw error;
       return [errorMessage(error)];
@@ -236,14 +228,7 @@ export class Recertification {
     const obstacles: Obstacle[] = [];
     // Check this first: a newcomer that has joined by now is among the hosts that are asked next.
     if (this.#o.hasNewcomer()) obstacles.push({ reason: "a host is just joining", isLasting: false });
-    const others = this.#o.others();
-    const second = others.find(({ peer }) => peer?.isSigner && !peer.capabilities.has("shared_ca"));
-    if (second !== undefined) {
-      // An earlier version does not follow the phases, and hosts get their certificates from either.
-      const reason = `${second.name} has the cluster CA as well, and has to be upgraded or removed`;
-      return [{ reason, isLasting: true }];
-    }
-    await forEachConcurrently(CONCURRENCY, others, async (host) => {
+    await forEachConcurrently(CONCURRENCY, this.#o.others(), async (host) => {
       const obstacle = await this.#obstacleAt(host, authorities);
       if (obstacle !== undefined) obstacles.push(obstacle);
     });
@@ -252,14 +237,12 @@ export class Recertification {
 
   async #obstacleAt({ name, peer }: OtherHost, authorities: string): Promise<Obstacle | undefined> {
     if (peer === undefined) return { reason: `${name} is unreachable`, isLasting: false };
+    if (peer.isTooOld) return { reason: `${name} has to be upgraded`, isLasting: true };
     try {
       await this.#o.adopt(peer, authorities);
       return undefined;
     } catch (error) {
       if (isDefect(error)) throw error;
-      if (isNotFound(error)) {
-        return { reason: `${name} runs an earlier version of virtxd, which cannot do that`, isLasting: true };
-      }
       return { reason: `${name}: ${errorMessage(error)}`, isLasting: false };
     }
   }

@@ -7,7 +7,7 @@ export interface SignersOptions {
   /** Without the hosts that were removed. */
   readonly cluster: Pick<Cluster, "hosts" | "conditionsOf">;
   readonly self: string;
-  /** The holders by seniority. Undefined while an earlier version keeps the access list. */
+  /** The holders by seniority. Undefined while the stored access list names none. */
   readonly holders: () => readonly string[] | undefined;
 }
 
@@ -26,9 +26,8 @@ export class Signers {
 
   /** The active ones in the order in which to try them, which is the same on all hosts. */
   get ranked(): readonly Peer[] {
-    const cost = ({ uuid, capabilities }: Peer) =>
-      (this.isImpaired(uuid) ? 2 : 0) + (capabilities.has("shared_ca") ? 0 : 1);
-    return this.#active().toSorted((a, b) => cost(a) - cost(b));
+    const cost = ({ uuid }: Peer) => Number(this.isImpaired(uuid));
+    return this.#active().filter(({ isTooOld }) => !isTooOld).toSorted((a, b) => cost(a) - cost(b));
   }
 
   get others(): readonly Peer[] {
@@ -68,8 +67,7 @@ export class Signers {
     return [...this.#o.cluster.hosts()]
       .filter(({ peer, cstate }) => peer.isSigner && cstate === HostState.active)
       .map(({ peer }) => peer)
-      // Earlier versions do not list themselves.
-      .filter((peer) => seniority(peer) >= 0 || !peer.capabilities.has("shared_ca"))
+      .filter((peer) => seniority(peer) >= 0)
       .sort((a, b) => seniority(a) - seniority(b) || (a.uuid < b.uuid ? -1 : 1));
   }
 }

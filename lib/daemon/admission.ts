@@ -4,6 +4,7 @@ import { KeyRotationFile } from "../cluster/key_rotation.ts";
 import { unlessDefect } from "../diagnostics/defect.ts";
 import { VirtxError } from "../model/error.ts";
 import { requestSerials } from "../peers/http_renewal.ts";
+import { probeOldHosts } from "../peers/old_hosts.ts";
 import { Invitations } from "../pki/invitations.ts";
 import { IssuedCertificates } from "../pki/issued_certificates.ts";
 import { Signer } from "../pki/signer.ts";
@@ -49,6 +50,7 @@ export function openAdmission(
       const { next } = await keyRotationFile(directories).read();
       return next === undefined ? keys : [...new Set([...keys, next])];
     },
+    versionRefusal: () => probeOldHosts([...cluster.hosts()]),
     log,
   });
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HttpPeers } from "../peers/http_peers.ts";
+import { findOldHosts } from "../peers/old_hosts.ts";
 import { PeerClient } from "../peers/peer_client.ts";
 import { Cluster } from "../cluster/cluster.ts";
 import { EpochFile } from "../cluster/gossip/epoch.ts";
@@ -14,11 +15,13 @@ import { SerfAgent, type SerfAgentOptions } from "../serf/agent.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { Config } from "./settings.ts";
 import type { StartContext } from "./start_context.ts";
-import { step } from "./start_failure.ts";
+import { StartFailure, step } from "./start_failure.ts";
 import { isLoopback } from "./value_types.ts";
 
 /** Longer than any key. A longer file is something else. */
 const KEY_LIMIT_BYTES = 4_096;
+
+export const AGENT_HINT = "the Serf agent is there, but does not answer as expected; see its own log";
 
 /** The other hosts. */
 export interface OtherHosts {
@@ -28,22 +31,36 @@ export interface OtherHosts {
 }
 
 /**
- * Constructs this host's part of the cluster, which is not joined yet. Without a Serf agent in the
- * configuration, the host is alone.
- * @throws StartFailure if the agent cannot be reached
+ * Connects to the Serf agent, if the configuration has one. It comes before all steps that change something.
+ * @throws StartFailure if the agent cannot be reached, or a member runs a virtxd that is too old
+ */
+export async function openSerf(
+  held: AsyncDisposableStack,
+  { config, credentials, log, signal }: StartContext,
+): Promise<SerfAgent | undefined> {
+  const serf = await step(
+    "is the Serf agent running, with its rpc_addr as in --serf-rpc? For a host on its own: --serf-rpc none",
+    () => openAgent({ ...config, insecure: credentials === undefined }, log, signal),
+  );
+  if (serf === undefined) return undefined;
+  held.use(serf);
+  const refusal = await step(AGENT_HINT, () => findOldHosts(serf));
+  if (refusal) throw new StartFailure("unavailable", refusal.what, refusal.todo);
+  return serf;
+}
+
+/**
+ * Constructs this host's part of the cluster, which is not joined yet. Without an agent, the host is alone.
+ * @throws StartFailure
  */
 export async function openCluster(
   held: AsyncDisposableStack,
   context: StartContext,
   { hostUuid, inventory }: Pick<LocalHost, "hostUuid" | "inventory">,
+  serf: SerfAgent | undefined,
 ): Promise<OtherHosts> {
-  const { config, version, directories, credentials, clock, log, health, metrics, signal } = context;
+  const { config, version, directories, credentials, clock, log, health, metrics } = context;
   const peers = held.use(new PeerClient({ credentials }));
-  const serf = await step(
-    "is the Serf agent running, with its rpc_addr as in --serf-rpc? For a host on its own: --serf-rpc none",
-    () => openAgent({ ...config, insecure: credentials === undefined }, log, signal),
-  );
-  if (serf) held.use(serf);
   const epochs = new EpochFile(`${directories.run}/${hostUuid}.epoch`, clock);
   const remember = (epoch: number) => {
     epochs.remember(epoch).catch((error) => logFailure(log, "warn", "cannot store the epoch", error));

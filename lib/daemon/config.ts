@@ -5,6 +5,7 @@ import { didYouMean } from "../model/suggest.ts";
 import {
   type Config,
   DEFAULT_CONFIG_PATH,
+  RETIRED_SETTING,
   SETTING_NAMES,
   type SettingName,
   settingOf,
@@ -15,8 +16,6 @@ import {
 const PREFIX = "VIRTXD_";
 /** The path of the configuration file. It cannot be set in the file itself. */
 const CONFIG_VARIABLE = `${PREFIX}CONFIG`;
-/** What `--socket none` without `--listen` served in 0.1.0, without authentication. */
-const WITHOUT_SOCKET = { hostname: "127.0.0.1", port: 8080 } as const;
 
 export type Source = "flag" | "environment" | "file" | "default";
 
@@ -44,6 +43,8 @@ export class ConfigError extends Error {
 export interface ResolvedConfig {
   readonly values: Config;
   readonly origins: Readonly<Record<SettingName, Origin>>;
+  /** What is ignored, each with its place. */
+  readonly warnings: readonly string[];
 }
 
 /** The values from the command line, as text. Those of a repeated flag are joined by commas. */
@@ -51,6 +52,8 @@ export interface Flags {
   readonly values: ReadonlyMap<SettingName, string>;
   /** --config */
   readonly config?: string;
+  /** Whether the flag of {@link RETIRED_SETTING} was given. */
+  readonly hasRetired?: boolean;
 }
 
 /**
@@ -69,6 +72,7 @@ export async function loadConfig(
   await loading.file(flags.config ?? (env[CONFIG_VARIABLE] || undefined), defaultPath);
   loading.environment(env);
   loading.flags(flags.values);
+  if (flags.hasRetired) loading.ignoreRetired(RETIRED_SETTING.flag);
   return loading.result();
 }
 
@@ -85,6 +89,7 @@ export function describeConfig({ values, origins }: ResolvedConfig): string {
 /** Reads all sources, the weakest first, so that later ones replace earlier values. */
 class Loading {
   readonly #problems: Problem[] = [];
+  readonly #warnings: string[] = [];
   readonly #values: Partial<Record<SettingName, unknown>> = {};
   readonly #origins: Partial<Record<SettingName, Origin>> = {};
 
@@ -116,6 +121,7 @@ class Loading {
       const origin: Origin = { source: "file", where: `${path}:${positionOf(key, toml)}` };
       const name = known.get(key);
       if (name !== undefined) this.#read(name, origin, (type) => type.read(value));
+      else if (key === RETIRED_SETTING.key) this.ignoreRetired(origin.where);
       else {
         for (const spelled of namesIn(key, value)) {
           const meant = didYouMean(spelled.replaceAll(".", "-"), known.keys());
@@ -132,6 +138,7 @@ class Loading {
       const origin: Origin = { source: "environment", where: variable };
       const name = known.get(variable);
       if (name !== undefined) this.#read(name, origin, (type) => type.fromText(value), value);
+      else if (variable === RETIRED_SETTING.variable) this.ignoreRetired(variable);
       else {
         const meant = didYouMean(variable, [...known.keys(), CONFIG_VARIABLE]);
         this.#problem(origin, `there is no setting of this name${meant}`);
@@ -146,6 +153,10 @@ class Loading {
     }
   }
 
+  ignoreRetired(where: string): void {
+    this.#warnings.push(`${where}: the setting ${RETIRED_SETTING.key} is ignored; remove it`);
+  }
+
   result(): ResolvedConfig {
     // The constructor has set a value of the right type for each name, and #read only replaces it by one of
     // the same type.
@@ -153,17 +164,15 @@ class Loading {
     const origins = this.#origins as Record<SettingName, Origin>;
     this.#checkListeners(values, origins);
     if (this.#problems.length > 0) throw new ConfigError(this.#problems);
-    return { values, origins };
+    return { values, origins, warnings: this.#warnings };
   }
 
-  #checkListeners({ listen, socket, compat }: Config, origins: Record<SettingName, Origin>): void {
-    if (listen.length > 0 || socket !== null) return;
-    if (origins.listen.source !== "default") {
-      this.#problem(
-        origins.listen,
-        "no listen address or socket is configured, so virtxd would be unreachable",
-      );
-    } else if (compat === "0.1") this.#put("listen", [WITHOUT_SOCKET], origins.compat);
+  #checkListeners({ listen, socket }: Config, origins: Record<SettingName, Origin>): void {
+    if (listen.length > 0 || socket !== null || origins.listen.source === "default") return;
+    this.#problem(
+      origins.listen,
+      "no listen address or socket is configured, so virtxd would be unreachable",
+    );
   }
 
   #read(

@@ -11,7 +11,7 @@ import { settlesWithin } from "../std/timeout.ts";
 import { openAccess } from "./access.ts";
 import { openAdmission } from "./admission.ts";
 import { libvirtCertificates, openCertificates } from "./certificates.ts";
-import { openCluster } from "./cluster.ts";
+import { AGENT_HINT, openCluster, openSerf } from "./cluster.ts";
 import { openClientAuthorities, openCredentials, requireOwn } from "./credentials.ts";
 import type { ServerFeature } from "./feature.ts";
 import { openGossipKeys } from "./gossip_keys.ts";
@@ -104,12 +104,14 @@ export class Daemon {
       fault: haltingFault(hooks, log),
       signal,
     };
+    const serf = await openSerf(held, context);
+    signal.throwIfAborted();
     const libvirt = libvirtCertificates(context);
     await libvirt?.update(undefined); // it may not start without them
     const host = await openHost(held, context);
     requireOwn(credentials, host.hostUuid);
     signal.throwIfAborted();
-    const others = await openCluster(held, context, host);
+    const others = await openCluster(held, context, host, serf);
     const storage = await openStorage(held, context, { ...host, ...others });
     signal.throwIfAborted();
     // First: after this host was removed and has joined again, it has to sign its definitions anew.
@@ -140,10 +142,7 @@ export class Daemon {
     const listeners = held.use(
       await serveApi(held, context, { ...parts, certificates, features }, options.logLevel),
     );
-    await step(
-      "the Serf agent is there, but does not answer as expected; see its own log",
-      () => parts.cluster.start(),
-    );
+    await step(AGENT_HINT, () => parts.cluster.start());
     if (config.serfRpc !== null) parts.hosts.start();
     startWatchers(held, context, parts);
     if (config.serfRpc === null) restWhileIdle(held, parts, listeners);

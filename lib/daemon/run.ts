@@ -5,6 +5,7 @@ import { systemClock } from "../std/clock.ts";
 import type { ErrorKind } from "../model/error.ts";
 import { Health } from "../diagnostics/health.ts";
 import { Metrics } from "../diagnostics/metrics.ts";
+import type { ResolvedConfig } from "./config.ts";
 import { Daemon, type DaemonOptions } from "./daemon.ts";
 import { Defects } from "./defects.ts";
 import type { ServerFeature } from "./feature.ts";
@@ -36,7 +37,7 @@ const SIGNALLED = { SIGINT: 130, SIGTERM: 143 } as const;
  * directly.
  */
 export async function runDaemon(
-  config: Config,
+  { values: config, warnings }: ResolvedConfig,
   version: string,
   features: readonly ServerFeature[],
   securing?: SecuringUseCases,
@@ -69,6 +70,7 @@ export async function runDaemon(
     },
     onDefect: (message, error) => defects.note(message, error),
   });
+  for (const warning of warnings) log.warn(warning);
 
   const endAtOnce = (code: number) => {
     inBackground(writer.flush(FLUSH_TIMEOUT_MS).finally(() => Deno.exit(code)));

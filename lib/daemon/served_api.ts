@@ -18,7 +18,6 @@ import type { Admission } from "../cluster/admission.ts";
 import type { GossipKeys } from "../cluster/gossip_keys.ts";
 import { openAudit } from "./audit.ts";
 import type { Certificates } from "./certificates.ts";
-import { withDuplicateNames } from "./compat.ts";
 import type { Core } from "./feature.ts";
 import type { LogThreshold } from "./log.ts";
 import type { OpenFeatures } from "./open_features.ts";
@@ -59,8 +58,7 @@ export async function serveApi(
   addGuestMetrics(metrics, monitor, guestFigures);
   const api = createApp({
     audit,
-    vms: admissionControl.guard(config.compat === "0.1" ? withDuplicateNames(vms) : vms),
-    compat: config.compat,
+    vms: admissionControl.guard(vms),
     scheduling: { scheduler, hostSettings: parts.hostSettings, platform: parts.platform },
     effectsOf: (edit) => objectEffects({ hooks: parts.hooks, inventory, files, log }, edit),
     riskOf: (operation, vm) => operationWarning(parts, operation, vm),

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { LOG_LEVELS } from "../diagnostics/log.ts";
-import { COMPAT_VERSIONS } from "../model/compat.ts";
 import { DEFAULT_IO_TIMEOUT_S, LEASE_MODES } from "../model/lease.ts";
 import {
   absolutePath,
@@ -93,8 +92,7 @@ export const SETTINGS = {
     group: "listening",
     type: optional(absolutePath),
     default: "/run/virtxd/virtxd.sock",
-    help: "Serve this unix socket below /run/virtxd. Whoever may open it controls all VMs. " +
-      "With none and --compat 0.1, --listen defaults to 127.0.0.1:8080.",
+    help: "Serve this unix socket below /run/virtxd. Whoever may open it controls all VMs.",
   }),
   socketGroup: setting({
     group: "listening",
@@ -253,15 +251,6 @@ export const SETTINGS = {
     default: 2,
     help: "How many VMs it may move each time.",
   }),
-  compat: setting({
-    group: "operation",
-    type: optional(choice(...COMPAT_VERSIONS)),
-    default: null,
-    help: "Behave like this version for old API clients. 0.1: VMs may have duplicate names. " +
-      "0.2: scoped tokens may attach any file that no other team owns, only managed disks count for their " +
-      "quota, and VMs start with a partial CPU model. 0.2 and 0.3: no disk quota counts snapshots. " +
-      "Set it on all hosts.",
-  }),
   shutdownTimeout: setting({
     group: "operation",
     type: duration(0, 3_600_000),
@@ -285,6 +274,9 @@ export type Config = { readonly [N in SettingName]: ValueOf<(typeof SETTINGS)[N]
 
 /** In the order of the help. */
 export const SETTING_NAMES = Object.keys(SETTINGS) as readonly SettingName[];
+
+/** A setting that no longer exists. It only causes a warning, so that a host that has it still starts. */
+export const RETIRED_SETTING = spellings("compat");
 
 /** The spellings of a name: `logLevel` is --log-level, VIRTXD_LOG_LEVEL, and log-level in the file. */
 export function spellings(name: string): { key: string; flag: string; variable: string } {

@@ -123,11 +123,7 @@ export async function openStorage(
   await step(`can root read and write ${directories.state}?`, () => leases.start());
   const seals = await openRecordSeals(held, context, host);
   const cache = held.use(await ObjectCache.open(directories.stateFile(hostUuid, "objects.json"), log));
-  const olderHosts = (): readonly string[] =>
-    [...host.inventory.hosts()]
-      .filter(({ uuid }) => host.cluster.member(uuid)?.peer.capabilities.has("large_objects") === false)
-      .map(({ def }) => def.name);
-  const store = { tree, seal: seals?.objects, cache, health, olderHosts };
+  const store = { tree, seal: seals?.objects, cache, health };
   const kinds = new ObjectKinds(store);
   const objects = {
     volumePools: kinds.of(VOLUME_POOLS),

@@ -116,7 +116,6 @@ export async function openVms(
     libc: parts.libc,
     hypervisor,
     monitor,
-    allowsPartialModels: context.config.compat === "0.2",
     mappingsFile: directories.stateFile(hostUuid, "mappings"),
     secretFor: async (name) => await parts.secrets.stored?.forCloudInit(name),
   });

@@ -12,7 +12,7 @@ import { Firmware } from "../model/enums.ts";
 import { needText, parseNeed } from "../model/definition/needs.ts";
 import type { Problem } from "../setup/problems.ts";
 
-/** The VMs whose named CPU model this host lacks. Earlier versions started them with fewer features. */
+/** The VMs whose named CPU model this host lacks. */
 export async function cpuProblems(
   hypervisor: Hypervisor,
   setting: Config["domainType"],
@@ -32,7 +32,7 @@ export async function cpuProblems(
     const vm = `VM "${usedDisks(xml).name}" (${uuid})`;
     problems.push({
       what: `virtxd will not start ${vm} here: it needs ${needText(need)}, but ${String(why)}`,
-      todo: 'change its CPU, or set compat = "0.2" in virtxd.toml to start it without those features',
+      todo: "change its CPU",
     });
   }
   return problems;

@@ -11,6 +11,7 @@ import { LocalFiles } from "../posix/local_files.ts";
 import { MOUNTS_FILE } from "../posix/mounts.ts";
 import { type HostPlan, planHost, requireRoot } from "../setup/examination.ts";
 import { passingHostUuid } from "../setup/libvirt_setup.ts";
+import { oldHostProblems } from "../setup/old_hosts.ts";
 import { PKI_DIRECTORY } from "../setup/own_credentials.ts";
 import { oldLibvirtAdvice, platformAdvice } from "../setup/platform_advice.ts";
 import { type Problem, Problems } from "../setup/problems.ts";
@@ -133,6 +134,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     "the permissions": () => permissionProblems(plan?.program),
     "the certificate": () => "away" in told ? certificateProblems(credentials, plan) : [],
     "the cluster": () => "away" in told ? [] : clusterProblems(told, version),
+    "the other hosts' versions": oldHostProblems,
     "the other hosts": () => credentials ? neighbourProblems(others, credentials) : [],
   };
   for (const [what, check] of Object.entries(checks)) {
@@ -158,7 +160,7 @@ export async function diagnose(version: string): Promise<Diagnosis> {
     ? await attempt(new Problems(), "Secure Boot", () => secureBootVmAdvice(plan.uuid))
     : [];
   const forTokens = credentials && !("away" in told)
-    ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc, config?.compat !== "0.2"))
+    ? await attempt(new Problems(), "the scoped tokens", () => scopeAdvice(libc))
     : [];
   const versions = config &&
     await attempt(new Problems(), "the engines' versions", () => engineVersions(config.libvirtUri));
@@ -201,11 +203,11 @@ async function checkWithoutStorage(libc: Libc, problems: Problems, isInCluster: 
   problems.add(...await attempt(problems, "the bridges", () => bridgeProblems(libc)) ?? []);
 }
 
-async function scopeAdvice(libc: Libc, needsOffers: boolean): Promise<readonly Problem[]> {
+async function scopeAdvice(libc: Libc): Promise<readonly Problem[]> {
   using server = localServer();
   const users = await scopedUsers(new Cluster(server), Date.now());
   if (!users) return [];
-  return [...grantAdvice(users), ...needsOffers ? await tokenAdvice(users, new LocalFiles(libc)) : []];
+  return [...grantAdvice(users), ...await tokenAdvice(users, new LocalFiles(libc))];
 }
 
 /** While virtxd runs, it reports these itself. */

@@ -22,7 +22,7 @@ import { hardwareLacks } from "../model/definition/host_offer.ts";
  */
 export async function hypervisorProblems(
   libc: Libc,
-  { libvirtUri: uri, domainType, compat }: Config,
+  { libvirtUri: uri, domainType }: Config,
   isShared: boolean,
   more: (hypervisor: Hypervisor) => Promise<readonly Problem[]>,
 ): Promise<readonly Problem[]> {
@@ -32,7 +32,7 @@ export async function hypervisorProblems(
       ...isShared ? await autostartProblems(hypervisor) : [],
       ...await more(hypervisor),
       ...await capabilityProblems(hypervisor, libc, domainType),
-      ...compat === "0.2" ? [] : await cpuProblems(hypervisor, domainType),
+      ...await cpuProblems(hypervisor, domainType),
     ];
   } catch (error) {
     if (error instanceof VirtxError && !error.isDefect) return [];

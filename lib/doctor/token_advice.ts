@@ -5,7 +5,6 @@ import { ifKnown } from "../client/optional.ts";
 import { matchesPattern } from "../model/access/vm_scope.ts";
 import { IMAGES_ROOT, SEEDS_ROOT } from "../model/paths.ts";
 import { isImportedFile } from "../model/storage/ova.ts";
-import { versionNumber } from "../model/version_number.ts";
 import type { Files } from "../posix/files.ts";
 import type { Problem } from "../setup/problems.ts";
 import { listed } from "../std/listed.ts";
@@ -27,11 +26,9 @@ export interface ScopedUsers {
   readonly offers: readonly string[];
   /** The names of all VMs. Their directories are not searched. */
   readonly vms: readonly string[];
-  /** Whether a host still runs a version before 0.3.0, in which a scope needs no offer. */
-  readonly isUpgradeFrom02: boolean;
 }
 
-/** Undefined if there are none. It also works with a daemon that is not upgraded yet. */
+/** Undefined if there are none. */
 export async function scopedUsers(cluster: Cluster, now: number): Promise<ScopedUsers | undefined> {
   const [tokens, oidc] = await Promise.all([
     ifKnown(cluster.call("GET /tokens")),
@@ -49,18 +46,13 @@ export async function scopedUsers(cluster: Cluster, now: number): Promise<Scoped
   const ungranted = operators(({ scope }) => scope?.private && !scope.networks);
   const withAnyFirewall = operators(({ scope }) => scope?.private && !grantedFirewalls(scope));
   if (names.length === 0) return undefined;
-  const [defaults, vms, hosts] = await Promise.all([
-    ifKnown(cluster.call("GET /defaults")),
-    cluster.vms(),
-    cluster.hosts(),
-  ]);
+  const [defaults, vms] = await Promise.all([cluster.call("GET /defaults"), cluster.vms()]);
   return {
     names,
     ungranted,
     withAnyFirewall,
-    offers: defaults?.offers ?? [],
+    offers: defaults.offers ?? [],
     vms: vms.map(({ name }) => name),
-    isUpgradeFrom02: hosts.some(({ version }) => versionNumber(version) < versionNumber("0.3")),
   };
 }
 
@@ -74,14 +66,14 @@ export function grantAdvice({ ungranted, withAnyFirewall }: ScopedUsers): readon
     what: `${
       listed(ungranted)
     } can connect VMs to every bridge, including the hosts' own, despite a private scope${firewalls}`,
-    todo: "once all hosts are upgraded, grant each its networks: virtx token update NAME --net NETWORK, " +
+    todo: "grant each its networks: virtx token update NAME --net NETWORK, " +
       "or virtx oidc group set with --net; add --firewall for the groups that it needs",
   }];
 }
 
-/** Names the scoped tokens that could attach any ISO in 0.2, and now need an offer. */
+/** Names the scoped tokens that cannot attach some ISOs for lack of an offer. */
 export async function tokenAdvice(
-  { names, offers, vms, isUpgradeFrom02 }: Omit<ScopedUsers, "ungranted" | "withAnyFirewall">,
+  { names, offers, vms }: Omit<ScopedUsers, "ungranted" | "withAnyFirewall">,
   files: Pick<Files, "names" | "directories">,
 ): Promise<readonly Problem[]> {
   const lost = (await findIsos(files, vms))
@@ -96,14 +88,7 @@ export async function tokenAdvice(
   const more = lost.length > 1 ? ` and ${lost.length - 1} more` : "";
   const what = `${listed(names)} cannot attach the ISO ${lost[0]}${more}`;
   const offer = `virtx storage offer ${quoted}`;
-  if (!isUpgradeFrom02) {
-    return [{ what: `${what}: a scope needs an offer`, todo: `if they need it: ${offer}` }];
-  }
-  return [{
-    what: `${what}: since 0.3.0, a scope needs an offer`,
-    todo: `if they need them, run this on an upgraded host: ${offer}; ` +
-      'or set compat = "0.2" in virtxd.toml as you upgrade each host',
-  }];
+  return [{ what: `${what}: a scope needs an offer`, todo: `if they need it: ${offer}` }];
 }
 
 async function findIsos(

@@ -7,7 +7,7 @@ import { poolsIfKnown } from "../client/pools.ts";
 import { Server } from "../client/server.ts";
 import type { PoolItem } from "../client/storage.ts";
 import type { CaStatus, HaStatus, Recertification } from "../model/api.gen.ts";
-import { errorMessage, isNotFound, VirtxError } from "../model/error.ts";
+import { errorMessage, VirtxError } from "../model/error.ts";
 
 const TIMEOUT_MS = 20_000;
 
@@ -37,9 +37,9 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
     const [hosts, faults, allowedDevices, pools, ha, audit, recertification] = await Promise.all([
       cluster.hosts(),
       cluster.faults(),
-      cluster.call("GET /devices/allowed").then(({ items }) => items, noneIfUnknown),
+      cluster.call("GET /devices/allowed").then(({ items }) => items),
       poolsIfKnown(cluster),
-      cluster.call("GET /ha").catch((error) => ({ hosts: [], vms: noneIfUnknown(error) })),
+      cluster.call("GET /ha"),
       cluster.call("GET /audit", { query: { check: true, limit: 1 } }),
       cluster.recertification(),
     ]);
@@ -63,10 +63,4 @@ export async function askVirtxd(): Promise<Told | { readonly away: string }> {
 /** The socket of virtxd on this host. */
 export function localServer(): Server {
   return new Server({ endpoints: DEFAULT_ENDPOINTS, signal: AbortSignal.timeout(TIMEOUT_MS), headers: {} });
-}
-
-/** Earlier versions have no such list. */
-function noneIfUnknown(error: unknown): readonly never[] {
-  if (isNotFound(error)) return [];
-  throw error;
 }

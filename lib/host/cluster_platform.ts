@@ -20,7 +20,6 @@ import { isSameData } from "../std/json.ts";
 import { defaultAioModes } from "./aio_modes.ts";
 import type { HostMonitor } from "./monitor.ts";
 import { published } from "../libvirt/host_offers.ts";
-import { HOST_OFFER_CAPABILITY } from "../model/cluster/capabilities.ts";
 import type { HostOffer } from "../model/definition/host_offer.ts";
 import { isDefect } from "../diagnostics/defect.ts";
 import { settlesWithin } from "../std/timeout.ts";
@@ -88,7 +87,7 @@ export class ClusterPlatform {
 
   /** What each host offers, by its UUID, without asking any. Hosts whose offer is unknown are left out. */
   async offers(): Promise<ReadonlyMap<string, HostOffer>> {
-    const { inventory, monitor, hypervisor, storage, lacks } = this.#o;
+    const { inventory, monitor, hypervisor, storage } = this.#o;
     // Placement goes on without the storage or this host's libvirt, with what is known.
     const unlessDefect = (error: unknown): undefined => {
       if (isDefect(error)) throw error;
@@ -98,11 +97,7 @@ export class ClusterPlatform {
     const own = await settlesWithin(OWN_OFFER_MS, learning) ? await learning : undefined;
     const offers = new Map<string, HostOffer>();
     for (const { uuid } of inventory.hosts()) {
-      // After a downgrade, a host leaves its last offer behind.
-      const recorded = lacks?.(uuid, HOST_OFFER_CAPABILITY)
-        ? undefined
-        : this.#cache.get(uuid)?.record?.offer;
-      const offer = uuid === monitor.uuid ? own : recorded;
+      const offer = uuid === monitor.uuid ? own : this.#cache.get(uuid)?.record?.offer;
       if (offer) offers.set(uuid, offer);
     }
     return offers;
@@ -114,7 +109,7 @@ export class ClusterPlatform {
     return [...inventory.hosts()].filter(({ uuid }) => lacks?.(uuid, capability)).map(({ def }) => def.name);
   }
 
-  /** 0.2.0 publishes no record, and cannot tell whether a snapshot overlay with subclusters has data. */
+  /** A host without a record, such as one of openSUSE/virtx, may not read overlays with subclusters. */
   async readsSubclusters(): Promise<boolean> {
     return (await this.#hosts()).isComplete;
   }

@@ -39,8 +39,6 @@ export interface EquipmentOptions {
   readonly secretFor?: ((name: string) => Promise<string | undefined>) | undefined;
   /** Why a managed network does not work here for a VM. */
   readonly whyNoNetwork?: (name: string, vm: string) => Promise<string | undefined>;
-  /** Whether a guest may get a named CPU model without the features that this host lacks, as in 0.2. */
-  readonly allowsPartialModels?: boolean | undefined;
   /** Where sysfs is mounted. */
   readonly sysfs?: string | undefined;
 }
@@ -140,7 +138,7 @@ export class Equipment {
       case "feature":
         return await whyNoFeature(this.#cpuHost, value);
       case "model":
-        return this.#o.allowsPartialModels ? undefined : await whyNoModel(this.#cpuHost, value);
+        return await whyNoModel(this.#cpuHost, value);
       case "accelerator":
       case "emulator":
       case "machine":
@@ -197,7 +195,7 @@ export class Equipment {
         }
         return msg`this host does not have it`;
       case "machine": {
-        // Hosts up to 0.6 ask this without naming the emulator, so it only counts for this host's chipsets.
+        // This need does not name the emulator, so it only counts for this host's chipsets.
         const isNative = (arch === "aarch64" ? ["virt"] : ["pc", "q35"]).includes(chipsetOf(value));
         const needs = { arch, emulator: "", machine: value, parts: [] };
         if (!isNative || (await hypervisor.offers.lacks(needs)).length === 0) return undefined;

@@ -30,7 +30,7 @@ export function moment(now = performance.now()): string {
 
 /**
  * Refuses a request that took too long to arrive. A request without a time of this process's clock is
- * accepted: its sender does not know the clock yet, has an earlier version, or is no host.
+ * accepted: its sender does not know the clock yet, or is no host.
  * @throws VirtxError unavailable
  */
 export function requireInTime(headers: Headers, now = performance.now()): void {

@@ -69,10 +69,7 @@ export async function requestLateRenewal(
   const renewal = lateRenewal(request, expired);
   const answer = await tryEach(to, async (peer) => {
     const what = cannotAsk(peer, "a certificate");
-    if (peer.capabilities.has("shared_ca")) {
-      return await postPublic(peerUrl(peer) + LATE_RENEWAL_PATH, expired.trusted, renewal, what);
-    }
-    throw new VirtxError("unavailable", msg`${what}: upgrade it, or join again with [virtx host invite]`);
+    return await postPublic(peerUrl(peer) + LATE_RENEWAL_PATH, expired.trusted, renewal, what);
   });
   return parse(HostCertificatesSchema, answer, "the new certificates");
 }
@@ -98,7 +95,7 @@ export async function requestRevoked(to: ToSigner): Promise<RevocationLists> {
 /**
  * Has another host trust exactly these authorities, and get its certificates from the first of them.
  * @param authorities PEM, one after the other
- * @throws VirtxError not_found if it runs an earlier version; its errors
+ * @throws VirtxError its errors
  */
 export async function requestAdoption(client: PeerClient, peer: Peer, authorities: string): Promise<void> {
   await client.askJson(peer, {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Peer } from "../cluster/members/ports.ts";
+import { tooOldReason } from "../cluster/members/version_gate.ts";
 import { readError } from "../http/answer_error.ts";
 import { HEADERS } from "../http/headers.ts";
 import { readBytes } from "../http/read_bytes.ts";
@@ -167,6 +168,7 @@ export class PeerClient implements Disposable {
   #routeTo(peer: Peer, what: MessageLike): Route {
     const { address, port, hostPort } = peer;
     const channel = this.#channel;
+    if (peer.isTooOld) throw new VirtxError("unreachable", msg`${what}: ${tooOldReason(peer)}`);
     if (channel === undefined && hostPort === undefined) {
       return {
         url: peerUrl(peer),

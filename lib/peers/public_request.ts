@@ -18,18 +18,22 @@ const MAX_BYTES = 256 * 1024;
  * @param what begins error messages
  * @throws VirtxError unreachable, invalid; the errors that the host answers with
  */
-export async function postPublic(
+export function postPublic(url: string, trusted: string, request: unknown, what: string): Promise<unknown> {
+  const init = { method: "POST", headers: { "content-type": JSON_TYPE }, body: JSON.stringify(request) };
+  return fetchPublic(url, trusted, what, init);
+}
+
+/** Like {@link postPublic}, with a GET by default. */
+export async function fetchPublic(
   url: string,
   trusted: string,
-  request: unknown,
   what: string,
+  init: RequestInit = {},
 ): Promise<unknown> {
   using client = Deno.createHttpClient({ caCerts: [...pemBlocks(trusted)], poolMaxIdlePerHost: 0 });
   try {
     const response = await fetch(url, {
-      method: "POST",
-      headers: { "content-type": JSON_TYPE },
-      body: JSON.stringify(request),
+      ...init,
       signal: AbortSignal.timeout(CERTIFICATE_MS),
       redirect: "error",
       client,

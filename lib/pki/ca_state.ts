@@ -7,7 +7,7 @@ import type { NewAuthority } from "./authority_rotation.ts";
 
 export const StoredInvitation = z.looseObject({
   expiresAt: z.int(),
-  /** Invitations that earlier versions left on disk lack `host` and `at`. */
+  /** Stored invitations may lack `host` and `at`. */
   used: z.object({
     name: z.string(),
     request: z.string(),
@@ -22,7 +22,7 @@ export const StoredInvitation = z.looseObject({
  * UUIDs, certificates PEM, and times UTC milliseconds.
  */
 export const CaState = z.looseObject({
-  /** Who picks the holders. A cluster from an earlier version is `unset` until an administrator decides. */
+  /** Who picks the holders. A stored list without holders is `unset` until an administrator decides. */
   mode: z.enum(["auto", "manual", "unset"]),
   /** By seniority. A host is listed before it gets the key. */
   holders: z.array(z.string()),

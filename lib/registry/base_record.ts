@@ -14,7 +14,7 @@ export interface BaseRecord {
   readonly bases: readonly string[];
   /**
    * The VMs with an image that other hosts cannot read, and their backing files, by the paths that other
-   * hosts know. Hosts up to 0.3 omit it.
+   * hosts know. A stored record may lack it.
    */
   readonly local?: readonly { readonly vm: string; readonly bases: readonly string[] }[] | undefined;
 }

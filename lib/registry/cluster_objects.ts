@@ -11,10 +11,9 @@ import { inBackground } from "../std/background.ts";
 import { forEachConcurrently } from "../std/concurrently.ts";
 import type { FaultHook } from "../std/fault.ts";
 import { KeyedMutex } from "../std/mutex.ts";
-import { type Generation, Generations, LIMIT_BYTES } from "./generations.ts";
+import { type Generation, Generations } from "./generations.ts";
 import { ObjectCache } from "./object_cache.ts";
 import type { RecordSeal, Verdict } from "./record_seal.ts";
-import { listed } from "../std/listed.ts";
 
 const READERS = 8;
 const ATTEMPTS = 20;
@@ -35,11 +34,11 @@ export interface ObjectKind<Spec> {
   readonly absent: Spec;
   /** Needed unless names are UUIDs. A key is a UUID or an MD5 sum. */
   readonly naming?: { keyOf(name: string): string; nameOf(spec: NonNullable<Spec>): string };
-  /** Only for kinds that earlier versions write: they do not sign, so no signature can be required. */
+  /** For kinds that may be stored without a signature, so that none can be required. */
   readonly allowsUnsigned?: boolean;
   /** For frequent reads: an object is only read again if {@link Generations.glance} shows a change. */
   readonly isPolled?: boolean;
-  /** Instead of 8 MiB. Only for kinds that hosts without `large_objects` do not read. */
+  /** Instead of 8 MiB. */
   readonly maxBytes?: number;
 }
 
@@ -58,8 +57,6 @@ export interface ObjectStore {
   readonly cache?: ObjectCache;
   readonly health?: Health;
   readonly fault?: FaultHook;
-  /** The names of the hosts that lack the capability `large_objects`. */
-  readonly olderHosts?: () => readonly string[];
 }
 
 /** An object as this host uses it. */
@@ -233,19 +230,13 @@ export class ClusterObjects<Spec> {
     }
   }
 
-  /** Refuses an object that grows beyond what all hosts can read. */
+  /** Refuses an object that grows beyond what can be read back. */
   #requireReadable(next: Spec, now: Spec, what: MessageLike): void {
     const bytesOf = (spec: Spec): number => Buffer.byteLength(textOf(spec)) + ENVELOPE_BYTES;
     const bytes = bytesOf(next);
-    if (bytes <= LIMIT_BYTES || bytes <= bytesOf(now)) return;
+    if (bytes <= bytesOf(now)) return;
     const { maxBytes = MAX_BYTES } = this.kind;
     if (bytes > maxBytes) throw new VirtxError("conflict", msg`${what}: the limit is ${maxBytes} bytes`);
-    const older = this.kind.maxBytes ? [] : this.#store.olderHosts?.() ?? [];
-    if (older.length === 0) return;
-    throw new VirtxError(
-      "conflict",
-      msg`${what}: the limit is ${LIMIT_BYTES} bytes until you upgrade ${listed(older)}`,
-    );
   }
 
   async #current(key: string): Promise<Found<Spec>> {

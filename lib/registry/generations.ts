@@ -36,7 +36,7 @@ const ATTEMPTS = 10;
 /** How many earlier writes a generation names. */
 const ANCESTORS = 32;
 
-/** What a generation may have beside its value. Earlier versions ignore it, and drop it when they write. */
+/** What a generation may have beside its value. A stored one may lack all of it. */
 interface Envelope {
   readonly signature?: string | undefined;
   /** The writes that led to this one, newest first. */
@@ -216,7 +216,7 @@ export class Generations<T> {
   /**
    * Like {@link replace}, for keys that are never swept. A write that another host has built on at once still
    * counts as won, because its successors name it.
-   * @returns undefined if the successors do not tell, as those of earlier versions
+   * @returns undefined if the successors do not tell, as stored ones may not
    */
   async append(key: string, seen: Generation<T> | undefined, next: Stored<T>): Promise<boolean | undefined> {
     const after = lineageOf(seen).slice(0, ANCESTORS);

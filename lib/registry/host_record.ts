@@ -35,7 +35,7 @@ const StoredHost: z.ZodType<HostRecord> = z.object({
 const HOST_RECORDS = ".virtxd/hosts";
 
 /**
- * The hosts of the cluster, by UUID. Each host records itself. Hosts that do not (an earlier version or the
+ * The hosts of the cluster, by UUID. Each host records itself. Hosts that do not (those of the
  * prototype) are recorded by others. A free key means that an administrator has removed the host. It remains
  * forever, because Serf, the registry or another host may still refer to it. So these records are never
  * swept.

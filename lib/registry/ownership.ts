@@ -50,7 +50,7 @@ export interface LastOwner {
   /** Recognises a file after its pool was copied to other storage. */
   readonly mark?: FileMark | undefined;
   readonly sizeMiB: number;
-  /** The disk's ID in that VM. 0.5.0 records neither this, nor `earlier`, nor `since`. */
+  /** The disk's ID in that VM. A stored record may lack this, `earlier` and `since`. */
   readonly id?: string | undefined;
   /** The UUIDs of the VMs that had the same file before. */
   readonly earlier?: readonly string[] | undefined;

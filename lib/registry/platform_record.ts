@@ -19,7 +19,7 @@ const StoredPlatform = z.object({
   usable: Names,
   /** Its fast AIO modes. */
   aio: Names.optional(),
-  /** See model/definition/host_offer.ts. Hosts up to 0.6 have none. */
+  /** See model/definition/host_offer.ts. A stored record may lack it. */
   offer: z.object({
     arch: Name,
     emulator: z.string().max(PATH_MAX_BYTES),

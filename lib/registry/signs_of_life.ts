@@ -24,7 +24,7 @@ export class SignsOfLife {
 
   /**
    * Writes a new sign of this host. The previous sign stays until it is replaced, because a host without a
-   * sign counts as an earlier version, whose VMs may be taken over.
+   * sign counts as one that gives none, whose VMs may be taken over.
    * @throws VirtxError of the storage
    */
   async give(host: string): Promise<void> {

@@ -93,7 +93,7 @@ export class ClusterFacts {
       const its = needs.get(keyOf(vm)) ?? unknownNeeds(vm);
       const arch = inventory.host(vm.host)?.def.cpuarch.arch;
       const isOff = OFF.includes(vm.lastrunstate);
-      // A host up to 0.6 only reports the machine types of its VMs.
+      // Without a report of its hardware, only the machine type is known.
       const lacking = offers.lacking(its.hardware ?? machineOnly(its));
       return { ...reach.vm(vm, its), lacking, arch, isOff, isDormant: its.dormant, isBusy: its.busy };
     });
@@ -120,7 +120,7 @@ export class ClusterFacts {
       } catch (error) {
         if (isDefect(error)) throw error;
         const isUnknown = error instanceof VirtxError && ["not_found", "unimplemented"].includes(error.kind);
-        surveys.set(host, isUnknown ? "it runs an earlier version" : errorMessage(error));
+        surveys.set(host, isUnknown ? "it runs openSUSE/virtx" : errorMessage(error));
       }
     });
     return surveys;

@@ -102,7 +102,7 @@ export class SecretWriter {
     await this.#change(what, (opened, before) => {
       const { list, id, value } = edit(before, (id) => readable(opened.values).get(ACCOUNT_SECRET + id));
       const name = ACCOUNT_SECRET + id;
-      // A CA holder of an earlier version erases accounts, and leaves their secrets.
+      // A stored list may have secrets of accounts that are gone.
       const wanted = new Set(list.tokens.map((token) => ACCOUNT_SECRET + token.id));
       const others = opened.items.filter((item) =>
         item.name !== name && (!isOfAccount(item) || wanted.has(item.name))

@@ -27,7 +27,7 @@ export function tpmCipher(
   const newKey = async (): Promise<KeyPair | undefined> => {
     if (performance.now() - createdAt > RETRY_MS) [creating, createdAt] = [create(), performance.now()];
     await creating?.catch((error) => {
-      throw VirtxError.wrap(error, msg`an upgraded CA holder must create its key`);
+      throw VirtxError.wrap(error, msg`a CA holder must create its key`);
     });
     return await key();
   };

@@ -29,6 +29,7 @@ export async function serve(args: readonly string[], version: string): Promise<E
       return ExitCode.usage;
     case "check":
       return await withConfig(request.flags, async (config) => {
+        for (const warning of config.warnings) complain(`virtxd: ${warning}\n`);
         const printed = print(describeConfig(config));
         return printed === ExitCode.ok ? await checkStart(config.values) : printed;
       });
@@ -39,7 +40,7 @@ export async function serve(args: readonly string[], version: string): Promise<E
         const { runDaemon } = await import("../daemon/run.ts");
         const { remoteSetup } = await import("../setup/remote_setup.ts");
         const { SERVER_FEATURES } = await import("../features/server.ts");
-        const failure = await runDaemon(config.values, version, SERVER_FEATURES, remoteSetup);
+        const failure = await runDaemon(config, version, SERVER_FEATURES, remoteSetup);
         return failure === undefined ? ExitCode.ok : exitCodeOf(failure);
       });
   }

@@ -1,6 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Flags } from "../daemon/config.ts";
-import { SETTING_NAMES, type SettingName, settingOf, spellings } from "../daemon/settings.ts";
+import {
+  RETIRED_SETTING,
+  SETTING_NAMES,
+  type SettingName,
+  settingOf,
+  spellings,
+} from "../daemon/settings.ts";
 import { didYouMean } from "../model/suggest.ts";
 
 /** What the command line asks for. */
@@ -19,6 +25,7 @@ export function parseServeArguments(args: readonly string[]): ServeRequest {
   const values = new Map<SettingName, string>();
   const messages: string[] = [];
   let config: string | undefined;
+  let hasRetired = false;
   let kind: "check" | "serve" = "serve";
 
   const rest = [...args];
@@ -26,7 +33,10 @@ export function parseServeArguments(args: readonly string[]): ServeRequest {
     const { flag, inline } = split(arg);
     const name = known.get(flag);
     const isSwitch = name === undefined ? flag !== "--config" : settingOf(name).type.placeholder === "";
-    if (name === undefined && !ALONE.has(flag) && flag !== "--config") {
+    if (flag === RETIRED_SETTING.flag) {
+      hasRetired = true;
+      if (inline === undefined) rest.shift();
+    } else if (name === undefined && !ALONE.has(flag) && flag !== "--config") {
       messages.push(
         flag.startsWith("-")
           ? `there is no flag ${flag}${
@@ -50,7 +60,10 @@ export function parseServeArguments(args: readonly string[]): ServeRequest {
     }
   }
   if (messages.length > 0) return { kind: "mistake", messages };
-  return { kind, flags: { values, ...(config !== undefined && { config }) } };
+  return {
+    kind,
+    flags: { values, ...(config !== undefined && { config }), ...(hasRetired && { hasRetired }) },
+  };
 }
 
 /** Flags that are not settings and take no value. */

@@ -20,6 +20,7 @@ import { planSettings } from "./daemon_settings.ts";
 import { leaseObstacles, type LeasePlan, planLeases } from "./lease_plan.ts";
 import { missingProxy, openDoors, otherHostUuid } from "./libvirt_setup.ts";
 import { isListening, SERF_RPC } from "./listening.ts";
+import { oldHostProblems } from "./old_hosts.ts";
 import { chooseAddress } from "./own_address.ts";
 import { Problems } from "./problems.ts";
 import { programPath } from "../posix/program_path.ts";
@@ -95,6 +96,7 @@ export async function examineHost(options: SetupOptions): Promise<HostPlan> {
   requireRoot();
   const problems = new Problems();
   const plan = await planHost(options, problems);
+  problems.add(...await oldHostProblems());
   const examining = awaitedLater(examineLeases(options, problems));
   // If the storage hangs, that is among the problems already.
   const leases = problems.found.length === 0 || await settlesWithin(STORAGE_MS, examining)

@@ -13,7 +13,7 @@ import { counted } from "../cli/output/human.ts";
 import { MARK_PATH, readMark } from "./cluster_mark.ts";
 import { CLOCK_TOLERANCE_MS, examineHost, type HostPlan } from "./examination.ts";
 import { JointChange, wasUndone } from "./joint_change.ts";
-import { findAuthority, joinAddress, requestAdmission } from "./join_client.ts";
+import { findAuthority, joinAddress, requestAdmission, requireRecentVersion } from "./join_client.ts";
 import { setUpLeases } from "./lease_setup.ts";
 import { type Membership, renewUnit, startServices, writeMembership } from "./membership.ts";
 import { PKI_DIRECTORY, readCredentials } from "./own_credentials.ts";
@@ -38,6 +38,7 @@ export async function join(
   const plan = await examineHost(options);
   const { certificate: authority, now } = await findAuthority(at, token.fingerprint);
   requireSameTime(at, now);
+  await requireRecentVersion(at, authority);
   await requireSameStorage(at, authority);
 
   const isMember = await belongsTo(authority, plan);

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readAuthorities } from "../client/authority.ts";
+import { isTooOld, PREVIOUS_VERSION } from "../model/cluster/previous_release.ts";
 import { VirtxError } from "../model/error.ts";
-import { postPublic } from "../peers/public_request.ts";
+import { PROBE_PATH } from "../peers/peer_client.ts";
+import { fetchPublic, postPublic } from "../peers/public_request.ts";
 import { fingerprintOf } from "../pki/join_token.ts";
 import { formatAddress, parseAddress, type SocketAddress, unbracketed } from "../std/address.ts";
 import { parse } from "../wire/check.ts";
 import { JOIN_PATH, type JoinAnswer, JoinAnswerSchema, type JoinRequest } from "../wire/joining.ts";
+import * as z from "../wire/zod.ts";
 
 /** The port of the API. */
 const PORT = 8080;
@@ -46,6 +49,23 @@ export async function findAuthority(at: SocketAddress, fingerprint: Uint8Array):
     );
   }
   return { certificate, now };
+}
+
+/**
+ * Refuses a host whose virtxd is too old, before that uses up the token and issues a certificate.
+ * @throws VirtxError unavailable, unreachable, invalid
+ */
+export async function requireRecentVersion(at: SocketAddress, authority: string): Promise<void> {
+  const address = formatAddress(at);
+  const what = `Cannot join the cluster at ${address}`;
+  const answer = await fetchPublic(`https://${address}${PROBE_PATH}`, authority, what);
+  const { version } = parse(z.object({ version: z.string() }), answer, "the answer of the cluster");
+  if (!isTooOld(version)) return;
+  throw new VirtxError(
+    "unavailable",
+    `${what}: its virtxd ${version} is too old, and nothing was changed. Upgrade the cluster to ` +
+      `${PREVIOUS_VERSION} first, or stop virtxd on all its hosts and upgrade them together`,
+  );
 }
 
 /**

@@ -121,8 +121,10 @@ async function problemsOf({ name, api, address }: InsecureHost): Promise<readonl
     return problems.map((problem) => `\n  ${name}: ${problem}`);
   } catch (error) {
     if (!(error instanceof VirtxError)) throw error;
-    const isEarlier = ["not_found", "unimplemented"].includes(error.kind);
-    return [`\n  ${name}: ${isEarlier ? "its virtxd has to be upgraded first" : errorMessage(error)}`];
+    const isPrototype = ["not_found", "unimplemented"].includes(error.kind);
+    return [
+      `\n  ${name}: ${isPrototype ? "it runs openSUSE/virtx; install virtxd first" : errorMessage(error)}`,
+    ];
   }
 }
 

@@ -17,8 +17,7 @@ const HOLDERS_MAX = 9;
 
 export const CaStatusSchema = z.object({
   mode: z.enum(["auto", "manual", "unset"]).openapi({
-    description:
-      "Who picks the holders. A cluster from an earlier version is `unset`, and keeps its one holder",
+    description: "Who picks the holders. While it is `unset`, the cluster keeps its one holder",
   }),
   holders: z.array(
     z.object({

@@ -61,7 +61,7 @@ const HostActivitySchema = z.object({
   operations: int32("How many operations it is running, such as copies of disks and backups"),
   unknown: text("Why the guests could not be counted").optional(),
 }).openapi("HostActivity", {
-  description: "What a reboot of the host would interrupt. Earlier versions leave it out",
+  description: "What a reboot of the host would interrupt",
 }) satisfies z.ZodType<HostActivity>;
 
 /** A drain as its host reports it. */

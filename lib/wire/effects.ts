@@ -29,6 +29,5 @@ const EffectSchema = z.object({
 }).openapi("Effect") satisfies z.ZodType<Effect>;
 
 export const EffectsSchema = z.array(EffectSchema).readonly().optional().openapi({
-  description:
-    "What VMs gain or lose outside their definitions, and who gains rights. Earlier versions leave it out",
+  description: "What VMs gain or lose outside their definitions, and who gains rights",
 });

@@ -67,8 +67,8 @@ export function kindOf(type: string, status: number): ErrorKind {
 }
 
 /**
- * The code of a failure that another host or an earlier version describes. It is the kind if the code is
- * missing, as in version 0.1.0, or unknown, as from a later version.
+ * The code of a failure that another host or a stored record describes. It is the kind if the code is
+ * missing, or unknown, as from a later version.
  */
 export function codeOf(code: unknown, kind: ErrorKind): ErrorCode {
   return typeof code === "string" && isSpecificCode(code) && kindOfCode(code) === kind ? code : kind;

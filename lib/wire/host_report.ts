@@ -7,13 +7,13 @@ import type { ByteReader, ByteWriter } from "./bytes.ts";
 /**
  * The report of a host in addition to its record: its faults, and the hosts that do not answer it. In an HI
  * it follows the stamp (faults int16, count uint16, each UUID as two uint64, problems int32). Over HTTP it is
- * part of the state. Earlier versions and the prototype neither send nor read it.
+ * part of the state. The prototype neither sends nor reads it.
  */
 export interface HostReport {
   readonly faults: readonly HostFault[];
   /** UUIDs, at most {@link UNANSWERED_MAX}. */
   readonly unanswered: readonly string[];
-  /** The digest of its problems, or 0 if it has none. Version 0.2.0 neither sends nor relays it. */
+  /** The digest of its problems, or 0 if it has none. */
   readonly problems?: number | undefined;
 }
 

@@ -58,7 +58,7 @@ export const MemoryBudgetSchema = z.object({
   headroom: figure("Left for more guests. Placement, migration and failover decide by this"),
   dormant: figure("Of VMs that are off and do not start by themselves, and so take no headroom"),
   available: figure("Free, or in caches that shrink on demand"),
-}).openapi("MemoryBudget", { description: "The memory for guests, MiB. Missing before version 0.5.0" });
+}).openapi("MemoryBudget", { description: "The memory for guests, MiB" });
 
 /** The record of a host about itself. */
 export const HostSchema = z.object({

@@ -37,13 +37,13 @@ export const MessageFieldsSchema = z.object({
   codes: z.array(z.string()).readonly().optional().openapi({
     description:
       "What it says, such as `migration_given_up`, and the flags that it suggests. Stable; later " +
-      "versions add codes. Missing up to version 0.6",
+      "versions add codes",
   }),
   heading: z.int().optional().openapi({
-    description: "The length of its beginning that says what could not be done. Missing up to version 0.6",
+    description: "The length of its beginning that says what could not be done",
   }),
 }).openapi("MessageFields", {
-  description: "The text `x` as data, in `x_fields`. Missing if it declares nothing, as up to version 0.5",
+  description: "The text `x` as data, in `x_fields`. Missing if it declares nothing",
 }).optional();
 
 /** The same for a list of texts. */

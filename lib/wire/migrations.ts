@@ -22,7 +22,6 @@ const ITEMS_MAX = 1_000;
 
 const Count = z.int().nonnegative();
 
-/** Earlier versions do not send the optional fields. */
 const TargetCheckSchema = z.object({
   vm: z.string().refine(isUuid, UUID_RULE),
   /** Its name in libvirt. */
@@ -51,34 +50,31 @@ const TargetCheckSchema = z.object({
     path: z.string(),
     /** Identifies the file or device on every host. */
     identity: z.string(),
-    /** When the file was created. Earlier versions do not tell it. */
+    /** When the file was created. */
     born: z.string().optional(),
     /** The virtual size. */
     sizeMiB: Count,
   })).max(ITEMS_MAX),
   /** Files that are copied along, and so are not among the disks. They come with COPIES_NEED. */
   copies: z.array(z.object({ path: z.string(), neededMiB: Count })).max(ITEMS_MAX).optional(),
-  /** The parts of its hardware needs (model/definition/host_offer.ts). Versions up to 0.6 ignore them. */
+  /** The parts of its hardware needs (model/definition/host_offer.ts). */
   parts: z.array(z.string().max(PART_MAX)).max(PARTS_MAX).readonly().optional(),
   /** Those that versions up to 0.6 send and check instead, with `uefi`. */
   devices: z.array(z.object({ kind: z.string().max(100), type: z.string().max(100) })).max(ITEMS_MAX)
     .optional(),
   /**
-   * What the target's libvirt must have by itself: secrets, network filters and storage pools. Earlier
-   * versions do not check it.
+   * What the target's libvirt must have by itself: secrets, network filters and storage pools.
    */
   objects: z.array(z.object({ kind: z.string().max(100), name: z.string().max(4_096) })).max(ITEMS_MAX)
     .optional(),
   nets: z.array(z.object({ name: z.string(), nettype: z.literal(Object.values(NetType)) })).max(ITEMS_MAX),
   /** The NICs of a guest on managed networks. They come with a need for each network. */
   nics: z.array(ManagedNicSchema).max(ITEMS_MAX).optional(),
-  /** Whether it is guarded by leases. Earlier versions do not check it, nor confirm it in their verdict. */
+  /** Whether it is guarded by leases. */
   leases: z.literal(true).optional(),
-  /**
-   * See model/definition/needs.ts. Earlier versions do not check them, nor say `equipped` in their verdict.
-   */
+  /** See model/definition/needs.ts. */
   needs: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
-  /** The platform needs of its definition that no other field tells. Earlier versions ignore them. */
+  /** The platform needs of its definition that no other field tells. */
   platform: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** The source's libvirt, and what its definition uses. See domain_xml/host/unknown_settings.ts. */
   libvirt: z.object({ version: Count, settings: z.array(z.string().max(NEED_MAX)).max(4_096).readonly() })

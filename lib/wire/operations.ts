@@ -20,7 +20,7 @@ export const OPERATION_FIELDS = {
   state: z.enum(OPERATION_STATES),
   started: timestamp("Start"),
   ended: timestamp("End; 0 while it is running"),
-  /** Earlier versions leave it out. */
+  /** Stored operations may lack it. */
   by: text("Who requested it: the name of a token, or `local` on the host's unix socket").optional(),
   vmname: text("The name that the VM had then").optional(),
   action: text("What it does, if `op` does not say it all: force-off, clone").optional(),

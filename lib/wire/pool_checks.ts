@@ -87,7 +87,7 @@ const HostVerdictSchema = z.object({
   host: Uuid,
   name: text("Its name"),
   verdict: z.enum(["ok", "failed", "unknown"]).openapi({
-    description: "unknown: the host is off, does not answer, or runs an earlier version",
+    description: "unknown: the host is off, does not answer, or runs openSUSE/virtx",
   }),
   problems: z.array(z.string()).openapi({ description: "Why it is not ok" }),
   warnings: z.array(PoolWarningSchema),

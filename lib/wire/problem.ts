@@ -5,9 +5,7 @@ import { RemediesSchema } from "./remedies.ts";
 import { MessageFieldsSchema } from "./message_fields.ts";
 
 const ErrorCodeSchema = z.string().openapi("ErrorCode", {
-  description:
-    "What went wrong, for programs. Codes are never renamed. Later versions may add some, and the first builds of 0.1.0 " +
-    "send none: then the status has to do",
+  description: "What went wrong, for programs. Codes are never renamed. Later versions may add some",
   // With `enum`, generated clients would fail to read a code of a later version.
   "x-extensible-enum": allCodes().map(({ code, status, meaning }) => ({
     value: code,
@@ -23,7 +21,7 @@ export const ProblemSchema = z.object({
   }),
   title: z.string().openapi({ description: "The kind of problem in words" }),
   status: z.int().openapi({ description: "The HTTP status" }),
-  /** The first builds of version 0.1.0 leave it out. */
+  /** The failure of a stored operation may lack it. */
   code: ErrorCodeSchema.optional(),
   detail: z.string().openapi({ description: "What could not be done, and why" }),
   detail_fields: MessageFieldsSchema,

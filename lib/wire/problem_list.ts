@@ -9,7 +9,7 @@ export const HOST_PROBLEMS_PATH = "/cluster/problems";
 
 const Reported = z.object({
   code: text("Stable; later versions add codes"),
-  title: text("The kind of problem in a few words. Missing up to version 0.5").optional(),
+  title: text("The kind of problem in a few words").optional(),
   severity: z.enum(SEVERITIES),
   subject: z.string(),
   objects: z.array(text("A cluster object that does not work because of it, such as backup-jobs/daily"))
@@ -21,7 +21,6 @@ const Reported = z.object({
   remedy_fields: MessageFieldsSchema,
 });
 
-/** Hosts up to 0.6 send neither field. */
 const ReportedFault = Reported.extend({
   causes: z.array(
     z.object({

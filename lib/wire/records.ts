@@ -14,7 +14,7 @@ import type { MemoryBudget } from "../model/api.gen.ts";
 /**
  * The records that hosts gossip, as payloads of Serf's user events (protocol.md §2). After the prototype's
  * fields follows the origin's stamp (epoch int64, sequence int64, digest uint64). After that an HI has the
- * host's report and memory budget, and a VI the VM's memory. The prototype and earlier versions ignore what
+ * host's report and memory budget, and a VI the VM's memory. Readers ignore what
  * follows their own fields.
  */
 

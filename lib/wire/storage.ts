@@ -106,7 +106,6 @@ export const PoolListSchema = z.object({
       "The LUNs that VMs have or may have, and all that several hosts reach, by WWN. Their hosts are those " +
       "that reach them, with the path there as source",
   }),
-  // Earlier versions would refuse a list whose items have this kind.
   lvm: z.array(PoolSchema).default([]).openapi({
     description: "The LVM pools, by path. Their source is the WWN of their LUN",
   }),

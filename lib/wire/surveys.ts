@@ -21,10 +21,10 @@ const Net = z.object({
   name: Text,
   nettype: enumeration("NetType", "What a NIC connects to", NetType),
 });
-/** See model/definition/needs.ts. Earlier versions neither send nor answer them. */
+/** See model/definition/needs.ts. */
 const Needs = z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional();
 
-/** See model/definition/host_offer.ts. Versions up to 0.6 do not send it. */
+/** See model/definition/host_offer.ts. */
 const Part = z.string().max(PART_MAX);
 const Hardware = z.object({
   arch: Part,

@@ -50,7 +50,7 @@ const Scope = z.strictObject({
       "are made at the same time by several hosts, or continue in the background, can exceed it together",
   }),
   private: z.boolean().optional().openapi({
-    description: "All other VMs are hidden from the user. Hosts up to 0.3 reject such a user",
+    description: "All other VMs are hidden from the user",
   }),
   networks: z.array(z.string().refine((grant) => parseGrant(grant) !== undefined, GRANT_RULE)).max(GRANTS_MAX)
     .readonly().optional().openapi({

@@ -15,12 +15,10 @@ import { hostEntry, numberedUuid } from "./vm_info.ts";
 /**
  * Hosts that have published these offers, as seen by one more host that takes no VMs. Each has less memory
  * than the one before it. `asked` gets each host that is sent a request.
- * @param downgraded the UUIDs of hosts that run 0.6.0 again
  */
 export async function offeringCluster(
   { host, shared }: VmHost,
   offers: readonly (HostOffer | undefined)[],
-  downgraded: readonly string[] = [],
 ) {
   const inventory = new Inventory();
   const records = platformRecords(shared.tree);
@@ -38,7 +36,6 @@ export async function offeringCluster(
   const { hypervisor, monitor } = host;
   const platform = new ClusterPlatform({
     ...{ hypervisor, monitor, inventory, records, storage: shared.storage(), clock: Date.now },
-    lacks: (uuid) => downgraded.includes(uuid),
   });
   const asked: string[] = [];
   const ask = (uuid: string): Promise<Survey> => {

@@ -3,10 +3,9 @@
  * The Serf tag with a host's capabilities. All tags share 512 bytes, too few for dozens of names. So the tag
  * is a row of fields with four characters each:
  *
- * 1. The hash of the release which set the tag. The agent keeps tags when virtxd is downgraded, and an older
- *    release does not know that it should remove this one.
+ * 1. The hash of the release which set the tag. Readers ignore a tag that another release has left behind.
  * 2. A number, which says how many of the numbered capabilities the host has. It begins with a character
- *    that no hash has, so releases up to 0.6 take it for a name that they do not know.
+ *    that no hash has.
  * 3. The hash of each other name.
  *
  * A host recognizes the names that it knows, and has no use for others.

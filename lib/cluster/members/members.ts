@@ -5,6 +5,7 @@ import type { ToldStorage } from "../../model/storage/told_storage.ts";
 import { isUuid } from "../../model/uuid.ts";
 import { CLUSTER_PROTOCOL } from "../../model/cluster/versions.ts";
 import { ownCapabilities } from "../../model/cluster/capabilities.ts";
+import { isTooOld } from "../../model/cluster/previous_release.ts";
 import { capabilityTag, CapabilityTagReader } from "./capability_tag.ts";
 import type { Member, Peer } from "./ports.ts";
 
@@ -14,34 +15,31 @@ export const TAGS = {
   uuid: "uuid",
   /** The version of the protocol, see {@link CLUSTER_PROTOCOL}. */
   protocol: "virtxd",
-  /** What it can do, see capability_tag.ts. Releases up to 0.3 read `signs`, `ca` and `ha` instead. */
+  /** What it can do, see capability_tag.ts. */
   capabilities: "caps",
   /** The port of the API. */
   api: "api",
   /** The port for other hosts, which use mutual TLS there. Only secured hosts have it. */
   hosts: "hosts",
-  /** Set on secured hosts that sign the definitions which they record. Earlier versions do not. */
-  signs: "signs",
   /**
    * Set on the host that has the cluster's authority. It certifies hosts, and signs the list of who has
    * access.
    */
   signer: "signer",
-  /** Set on secured hosts whose version can share the CA. */
-  ca: "ca",
   /** When the host's certificate expired. Nobody accepts its connections then. */
   expired: "expired",
-  /** Set on hosts whose version restarts VMs with high availability. From 2 on, with their TPM state. */
-  ha: "ha",
   /** The id of its storage. It shows whether two hosts have different ones. */
   storage: "storage",
-  /** The version of virtxd, for people. */
+  /** The version of virtxd. */
   version: "version",
   /**
    * Replaces all other tags on a machine that must not use its host UUID, which belongs to another machine.
    */
   twin: "twin",
 } as const;
+
+/** Tags that an agent may have kept from before an upgrade. They only take room. */
+export const RETIRED_TAGS: readonly string[] = ["signs", "ca", "ha"];
 
 /**
  * How the other hosts see a machine: as the host with its UUID, as no host yet, or as a second machine with
@@ -209,7 +207,7 @@ export class Members {
     const cstate = CLUSTER_STATES[member.status];
     const release = releaseOf(known.get(TAGS.protocol), known.get(TAGS.version));
     const capabilities = this.#capabilityTags.read(known.get(TAGS.capabilities), release) ??
-      legacyCapabilities(known);
+      new Set<string>();
     if (member.tags === known) return { peer: peerOf(uuid, member, capabilities), cstate };
     const peer = peerOf(uuid, { ...member, tags: known }, capabilities);
     return { peer, cstate: cstate === HostState.active ? HostState.failed : cstate };
@@ -254,8 +252,7 @@ export function ownTags(
       ownCapabilities({ isSecured: hostPort !== undefined }),
       releaseOf(String(CLUSTER_PROTOCOL), version),
     ),
-    [TAGS.ha]: "2",
-    ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort), [TAGS.signs]: "1", [TAGS.ca]: "1" }),
+    ...(hostPort !== undefined && { [TAGS.hosts]: String(hostPort) }),
     ...(expired !== undefined && { [TAGS.expired]: String(expired) }),
     ...(isSigner && { [TAGS.signer]: "1" }),
     ...(storage !== undefined && { [TAGS.storage]: storage }),
@@ -280,21 +277,9 @@ export function twinOf(members: Iterable<Member>, own: Member, uuid: string): Me
   );
 }
 
-/** Includes the protocol, because a release that sets no version tag inherits the one before. */
+/** What the first field of the tag `caps` is a hash of. */
 function releaseOf(protocol = "", version = ""): string {
   return `${protocol} ${version}`;
-}
-
-/** The capabilities of releases up to 0.3, which announce none. New names never belong here. */
-function legacyCapabilities(tags: Member["tags"]): ReadonlySet<string> {
-  const ha = Number(tags.get(TAGS.ha)); // 1 in release 0.2, and 2 in 0.3
-  return new Set([
-    ...Number(tags.get(TAGS.protocol)) >= 2 ? ["host_watch", "ownership_records"] : [],
-    ...tags.has(TAGS.signs) ? ["signed_definitions"] : [],
-    ...tags.has(TAGS.ca) ? ["shared_ca"] : [],
-    ...ha >= 1 ? ["ha"] : [],
-    ...ha >= 2 ? ["backup_jobs", "ha_tpm", "networks", "notifications"] : [],
-  ].sort());
 }
 
 function peerOf(uuid: string, { name, address, tags }: Member, capabilities: ReadonlySet<string>): Peer {
@@ -313,10 +298,18 @@ function peerOf(uuid: string, { name, address, tags }: Member, capabilities: Rea
     ...(/^\d{1,14}$/.test(expired) && { expired: Number(expired) }),
     capabilities,
     prototype: !tags.has(TAGS.protocol),
+    ...(hasOldVirtxd(tags) && { isTooOld: true }),
     ...(tags.get(TAGS.api) === "0" && { closed: true }),
     ...(storage !== undefined && isUuid(storage) && { storage }),
     ...(version !== undefined && { version }),
   };
+}
+
+/** A virtxd of protocol 1 may set no version, and then inherits the tag of the one that ran before it. */
+function hasOldVirtxd(tags: Member["tags"]): boolean {
+  const protocol = tags.get(TAGS.protocol);
+  const version = tags.get(TAGS.version);
+  return protocol !== undefined && (protocol === "1" || version === undefined || isTooOld(version));
 }
 
 /** The port in a tag, or undefined if there is none. */
@@ -332,5 +325,6 @@ function sameHost(a: HostMember | undefined, b: HostMember | undefined): boolean
     a.peer.isSigner === b.peer.isSigner && a.peer.prototype === b.peer.prototype &&
     a.peer.expired === b.peer.expired && a.peer.capabilities.size === b.peer.capabilities.size &&
     a.peer.capabilities.isSubsetOf(b.peer.capabilities) &&
-    a.peer.storage === b.peer.storage && a.peer.version === b.peer.version && a.peer.closed === b.peer.closed;
+    a.peer.storage === b.peer.storage && a.peer.version === b.peer.version &&
+    a.peer.closed === b.peer.closed && a.peer.isTooOld === b.peer.isTooOld;
 }

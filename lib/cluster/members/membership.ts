@@ -6,7 +6,15 @@ import { inBackground } from "../../std/background.ts";
 import type { Clock } from "../../std/clock.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
-import { type MemberChange, type Members, ownTags, type Standing, TAGS, twinOf } from "./members.ts";
+import {
+  type MemberChange,
+  type Members,
+  ownTags,
+  RETIRED_TAGS,
+  type Standing,
+  TAGS,
+  twinOf,
+} from "./members.ts";
 import type { Member, Peer, SerfEvent, SerfPort } from "./ports.ts";
 
 /** The agent drops events when its queue is full, so its list of members is read again this often. */
@@ -139,7 +147,7 @@ export class Membership implements Disposable {
   /** Tags are removed explicitly, because the agent keeps those of the previous start. */
   async #setTags(serf: SerfPort): Promise<void> {
     const tags = ownTags(this.#standing, this.#o.self, { ...this.#o, ...this.#credentials }, this.#storage);
-    await serf.setTags(tags, Object.values(TAGS).filter((name) => !(name in tags)));
+    await serf.setTags(tags, [...Object.values(TAGS), ...RETIRED_TAGS].filter((name) => !(name in tags)));
   }
 
   /** Announces changed tags. While the agent is away this fails quietly: all tags are set when it is back. */

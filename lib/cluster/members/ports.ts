@@ -37,13 +37,15 @@ export interface Peer {
   readonly expired?: number | undefined;
   /** Whether it runs the Go prototype, which answers none of the requests below. */
   readonly prototype: boolean;
+  /** Whether its virtxd is older than the previous release. It gets no requests: see version_gate.ts. */
+  readonly isTooOld?: boolean | undefined;
   /** What it can do, by name: see model/cluster/capabilities.ts. */
   readonly capabilities: ReadonlySet<string>;
   /** Whether it listens on no address that others can reach. */
   readonly closed?: boolean | undefined;
-  /** The id of its storage. Hosts of earlier versions do not send it. */
+  /** The id of its storage. Undefined until the host knows it. */
   readonly storage?: string | undefined;
-  /** The version of virtxd, for people. Undefined if the host does not announce it. */
+  /** The version of virtxd. Undefined if the host does not announce it. */
   readonly version?: string | undefined;
 }
 
@@ -54,8 +56,8 @@ export interface PeerPort {
   /** The requested states, without those that the peer does not know. */
   states(peer: Peer, wants: readonly Want[], signal: AbortSignal): Promise<readonly OriginState[]>;
   /**
-   * Resolves if the peer answers at all, with its time in UTC milliseconds. The prototype and earlier
-   * versions answer without a time.
+   * Resolves if the peer answers at all, with its time in UTC milliseconds. The prototype answers
+   * without a time.
    */
   probe(peer: Peer, signal: AbortSignal): Promise<number | undefined>;
 }

@@ -53,7 +53,7 @@ export class SetDigest {
 
 /**
  * A VM as an element. It is unambiguous because the lengths of the texts precede them. Its memory is left
- * out, because earlier versions do not know it.
+ * out, because all hosts must compute the same digest.
  */
 export function vmText({ uuid, name, runstate, vlanid, custom, vcpus, ts }: VmInfo): string {
   let lengths = `${name.length}`;

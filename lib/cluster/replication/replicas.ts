@@ -84,7 +84,7 @@ export interface ReplicasOptions {
   readonly log: Logger;
   /** The last report of a host. */
   readonly reportOf?: (uuid: string) => HostReport | undefined;
-  /** Called with each report. Hosts of an earlier version send none. */
+  /** Called with each report. */
   readonly onReport?: (uuid: string, report: HostReport | undefined) => void;
   /** Called when something is missing, see {@link Replicas.missing}. */
   readonly onMissing: (uuid: string) => void;

@@ -12,7 +12,6 @@ import { StateSource } from "./state_source.ts";
 import { Replicas } from "./replicas.ts";
 import type { LocalOrigin } from "./local_origin.ts";
 import { StatePuller } from "./state_puller.ts";
-import { MemorySizes } from "./memory_sizes.ts";
 import type { PeerRequests } from "./peer_requests.ts";
 import { AntiEntropy } from "./anti_entropy.ts";
 
@@ -58,7 +57,6 @@ export class Replication implements Disposable {
   readonly #source: StateSource;
   readonly #puller: StatePuller;
   readonly #antiEntropy: AntiEntropy;
-  readonly #sizes: MemorySizes;
 
   constructor(options: ReplicationOptions) {
     this.#o = options;
@@ -69,7 +67,6 @@ export class Replication implements Disposable {
     this.replicas = new Replicas({ ...options, onMissing: pull });
     this.#source = new StateSource(origin, this.replicas);
     this.#puller = new StatePuller({ ...options, replicas: this.replicas, merge });
-    this.#sizes = new MemorySizes({ ...options, replicas: this.replicas });
     this.#antiEntropy = new AntiEntropy({
       ...options,
       source: this.#source,
@@ -85,7 +82,6 @@ export class Replication implements Disposable {
   /** Starts to compare with random peers. */
   start(): void {
     this.#antiEntropy.start();
-    this.#sizes.start();
   }
 
   /** Compares with a peer that has just become active. */
@@ -117,7 +113,6 @@ export class Replication implements Disposable {
   [Symbol.dispose](): void {
     this.#antiEntropy[Symbol.dispose]();
     this.#puller[Symbol.dispose]();
-    this.#sizes[Symbol.dispose]();
   }
 
   async #pullNow(peer: Peer): Promise<void> {

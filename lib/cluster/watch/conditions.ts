@@ -6,6 +6,7 @@ import { HOST_PARTS, type HostFault, type HostPart, virtxdAway } from "../../mod
 import { type HostReport, isSameReport, NO_FAULTS } from "../../wire/host_report.ts";
 import type { Inventory } from "../inventory/inventory.ts";
 import type { HostMember, Members } from "../members/members.ts";
+import { tooOldReason } from "../members/version_gate.ts";
 import type { Timers } from "../../std/timers.ts";
 
 /**
@@ -103,7 +104,7 @@ export class Conditions implements Disposable {
     this.#setOwn({ ...this.report, unanswered });
   }
 
-  /** Processes the report of a host. Hosts of earlier versions send none. */
+  /** Processes the report of a host. Undefined deletes it. */
   take(uuid: string, report: HostReport | undefined): void {
     const before = this.#reports.get(uuid) ?? NO_FAULTS;
     const after = report ?? NO_FAULTS;
@@ -176,6 +177,7 @@ export class Conditions implements Disposable {
       this.#release(uuid);
       return member?.cstate === HostState.failed ? this.#conditions(uuid, [["serf", UNREACHED]]) : NONE;
     }
+    if (member.peer.isTooOld) return this.#conditions(uuid, [["virtxd", tooOldReason(member.peer)]]);
     if (member.peer.expired !== undefined) {
       const reason = `its certificate expired on ${
         dayOf(member.peer.expired)
@@ -242,9 +244,9 @@ export class Conditions implements Disposable {
     return count;
   }
 
-  /** Whether a host watches others. Hosts of the prototype and of earlier versions do not. */
-  watches({ peer: { uuid, capabilities } }: HostMember): boolean {
-    return uuid === this.#o.self || (capabilities.has("host_watch") && this.#hasASay(uuid));
+  /** Whether a host watches others. Those of the prototype do not. */
+  watches({ peer: { uuid, prototype } }: HostMember): boolean {
+    return uuid === this.#o.self || (!prototype && this.#hasASay(uuid));
   }
 
   #show(uuid: string, after: readonly HostCondition[]): void {

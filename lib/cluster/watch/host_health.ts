@@ -95,7 +95,7 @@ export class HostHealth implements Disposable {
     this.#conditions.setProblems(digest);
   }
 
-  /** Processes the report of another host, or undefined from an earlier version, which sends none. */
+  /** Processes the report of another host, or undefined if its record has none. */
   receive(uuid: string, report: HostReport | undefined): void {
     if (this.#o.members.host(uuid) === undefined) return;
     this.#conditions.take(uuid, report);

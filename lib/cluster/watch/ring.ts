@@ -5,7 +5,7 @@ import { SetDigest } from "../replication/digest.ts";
 export interface RingPlace {
   readonly uuid: string;
   /**
-   * Whether the host watches others. Hosts of earlier versions and of the prototype do not, nor does one that
+   * Whether the host watches others. Hosts of the prototype do not, nor does one that
    * does not answer.
    */
   readonly watches: boolean;

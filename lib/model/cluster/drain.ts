@@ -17,16 +17,16 @@ export interface DrainOptions {
   readonly pertarget: number;
   /** MiB/s for each migration, or 0 for no limit. */
   readonly bandwidth: number;
-  /** Parallel connections for each migration that cannot switch to post-copy. Earlier versions refuse it. */
+  /** Parallel connections for each migration that cannot switch to post-copy. */
   readonly connections?: number | undefined;
   /** Whether all VMs have the policy of that name, see DrainPolicy. */
   readonly postcopy: boolean;
   readonly shutdown: boolean;
   /** Whether a guest that may be shut down is powered off if it does not obey. */
   readonly force: boolean;
-  /** Whether hosts that lack the memory are used too. Earlier versions refuse the field. */
+  /** Whether hosts that lack the memory are used too. */
   readonly ignore_memory?: boolean | undefined;
-  /** Whether VMs take their local disks along. Earlier versions refuse the field. */
+  /** Whether VMs take their local disks along. */
   readonly copy_disks?: boolean | undefined;
   /** Whether the host reboots if no guest is left, and resumes by itself afterwards. */
   readonly reboot: boolean;

@@ -5,7 +5,7 @@ import type { Hostresources } from "./host.ts";
 
 export const OVERCOMMIT_MAX = 10;
 
-/** The memory left for more guests. Earlier versions and the prototype have no budget. */
+/** The memory left for more guests. The prototype has no budget. */
 export function headroomOf({ memory, hp, memorybudget }: Hostresources, hugepages: boolean = false): number {
   return hugepages ? hp.availablevms : memorybudget?.headroom ?? memory.availablevms;
 }

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The capabilities since 0.7.0, in the order in which they were added. Like Tailscale's capability version,
+ * Capabilities in the order in which they were added. Like Tailscale's capability version,
  * one number says that a host has all of them up to there. So only append, and never reorder or remove.
  *
- * Two kinds of name stay out, and are announced one by one: those that 0.6.0 knows, because its hosts look
- * for them that way, and those that a host may lack, such as the ones of secured hosts.
+ * Two kinds of name stay out, and are announced one by one: those that 0.7.0 looks for by their hashes
+ * (see capabilities.ts), and those that a host may lack, such as the ones of secured hosts.
  */
 export const NUMBERED_CAPABILITIES: readonly string[] = [
   // 0.7.0

@@ -131,19 +131,12 @@ export class Job {
       if (found === undefined) throw new VirtxError("no_such_vm", msg`no host has it`);
       if (found.runstate !== Runstate.none && !OFF.includes(found.runstate)) return;
       if (found.host === host.uuid) return await host.start(vm, by);
-      const boot = (body?: { readonly ignore_memory: true }): Promise<unknown> =>
-        host.others.ask(found.host, {
-          method: "POST",
-          path: `/vms/${vm}/runstate/boot`,
-          ...body && { body, role: "admin" },
-          timeoutMs: START_MS,
-          by,
-        });
-      await boot().catch((error) => {
-        // Not at the first attempt, because earlier versions refuse the field.
-        const isRefused = error instanceof VirtxError && error.code === "host_refused";
-        if (isRefused && options.ignore_memory) return boot({ ignore_memory: true });
-        throw error;
+      await host.others.ask(found.host, {
+        method: "POST",
+        path: `/vms/${vm}/runstate/boot`,
+        ...options.ignore_memory && { body: { ignore_memory: true }, role: "admin" },
+        timeoutMs: START_MS,
+        by,
       });
       await host.repaid(vm);
     });

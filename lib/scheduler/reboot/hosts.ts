@@ -37,7 +37,7 @@ interface RebootedHostsOptions {
   readonly preview: (options: DrainOptions) => Promise<readonly DrainedVm[]>;
 }
 
-/** Other hosts get the requests of an ordinary drain, so they may run an earlier version. */
+/** Other hosts get the requests of an ordinary drain. */
 export function rebootedHosts(o: RebootedHostsOptions): RebootedHosts {
   const { self, inventory, hostSettings, others, drains } = o;
   const post = (host: string, query: string, body: DrainOptions, by: string, timeoutMs: number) =>

@@ -138,7 +138,10 @@ Deno.test("holders are dropped only once the chosen ones have the key", async ()
   await using all = await CaHosts.create(3);
   const [one, two, three] = [all.host(1), all.host(2), all.host(3)];
   three.canHold = false;
-  await assert.rejects(one.holders.choose([three.uuid]), /virt3 runs an earlier version/);
+  await assert.rejects(one.holders.choose([three.uuid]), /virt3 is not secured/);
+  three.isTooOld = true;
+  await assert.rejects(one.holders.choose([three.uuid]), /virt3 has to be upgraded/);
+  three.isTooOld = false;
   three.isUp = false;
   await assert.rejects(one.holders.choose([three.uuid]), /virt3 is down/);
   await one.holders.choose([two.uuid], { isDryRun: true });

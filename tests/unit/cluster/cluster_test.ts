@@ -71,17 +71,6 @@ Deno.test("a change is known everywhere within two seconds, and hardly anybody h
   assert.ok(pulls <= 10, `${pulls} pulls by 19 hosts`); // notes that were compared while the news was on its way
 });
 
-Deno.test("a copy that an earlier version has passed on gets the memory of its VMs from their host", async () => {
-  using sim = new ClusterSim({ hosts: 3, vmsPerHost: 2 });
-  await sim.start();
-  const [origin, other] = sim.hosts as [SimHost, SimHost];
-  for (const { memory: _, ...thin } of origin.vms.values()) other.inventory.putVm(thin);
-  const before = sim.http.states;
-  await sim.time.pass(60_000);
-  assert.deepEqual([...origin.vms.keys()].map((vm) => other.inventory.vm(vm)?.memory), [128, 128]);
-  assert.equal(sim.http.states - before, 1);
-});
-
 Deno.test("nothing is repeated while nothing changes: less than an event in two seconds", async () => {
   using sim = new ClusterSim({ hosts: 20, vmsPerHost: 50 });
   await sim.start();
@@ -370,10 +359,10 @@ Deno.test("that a host runs another version now is news to those who list the ho
   assert.ok(one && two);
   await sim.time.pass(5000);
   let before = 0;
-  await two.agent.setTags({ virtxd: "1" });
+  await two.agent.setTags({ version: "9.0.0" });
   await sim.time.until(
     () => {
-      if (one.cluster?.member(two.uuid)?.peer.capabilities.has("ownership_records") === false) return true;
+      if (one.cluster?.member(two.uuid)?.peer.version === "9.0.0") return true;
       before = one.inventory.hostTable.version;
       return false;
     },

@@ -29,7 +29,6 @@ interface Host {
   /** How many requests it still answers before it is away. */
   answers: number;
   /** Whether it runs a version that does not know these requests. */
-  isEarlier: boolean;
 }
 
 /** A cluster of three hosts, the first of which has the authority. Its files are real. */
@@ -74,7 +73,6 @@ class Scene implements AsyncDisposable {
       name: real.name,
       real,
       answers: Infinity,
-      isEarlier: false,
     }));
     assert.ok(first);
     return new Scene(all, first, others);
@@ -170,7 +168,6 @@ class Scene implements AsyncDisposable {
       hasNewcomer: () => this.hasNewcomer,
       adopt: async ({ name }, authorities) => {
         const host = this.host(name);
-        if (host.isEarlier) throw new VirtxError("not_found", "There is no such path");
         host.answers--;
         const renewal = this.#adopt(host, authorities);
         this.#renewals = Promise.allSettled([this.#renewals, renewal]);
@@ -328,19 +325,13 @@ Deno.test("a first host that is restored from a copy of its disk takes up the au
   assert.notEqual((await file.read())?.certificate, authority.certificate);
 });
 
-Deno.test("nothing is begun while a host cannot take part, or an earlier version has the CA too", async () => {
+Deno.test("nothing is begun while a host cannot take part", async () => {
   await using scene = await Scene.create();
   const host = scene.host("virt2");
-  host.isEarlier = true;
-  await assert.rejects(scene.begin(true), { code: "conflict", message: /: virt2 runs an earlier version/ });
-  host.isEarlier = false;
-  Object.assign(host.real, { isSigner: true, canHold: false });
-  scene.host("virt3").answers = 1;
-  await assert.rejects(scene.begin(true), { code: "conflict", message: /: virt2 has the .* as well/ });
-  assert.equal(scene.host("virt3").answers, 1, "it could hear something else from each of them");
-  scene.host("virt3").answers = Infinity;
+  host.real.isTooOld = true;
+  await assert.rejects(scene.begin(true), { code: "conflict", message: /: virt2 has to be upgraded/ });
   assert.equal(await scene.file.rotation.read(), undefined);
-  host.real.isSigner = false;
+  host.real.isTooOld = false;
   await scene.begin(true);
   scene.hasNewcomer = true;
   assert.equal(await scene.advance(), false);
@@ -403,16 +394,4 @@ Deno.test("a rotation that an earlier version has begun goes on", async () => {
   assert.ok(await scene.advance());
   await scene.requireDone();
   assert.equal((await scene.file.read())?.certificate, certificate);
-});
-
-Deno.test("only an urgent rotation goes on with a host that would not re-sign its VMs", async () => {
-  await using scene = await Scene.create(CaHosts.create(2));
-  scene.host("virt2").real.canHold = false;
-  await scene.begin(false);
-  scene.now += 7 * DAY_MS;
-  assert.equal(await scene.advance(), false);
-  assert.equal(await scene.state(), "trust; virt2 has to be upgraded");
-  await scene.begin(true);
-  assert.ok(await scene.advance());
-  await scene.requireDone();
 });

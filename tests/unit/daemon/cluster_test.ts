@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import type { Cluster } from "../../../lib/cluster/cluster.ts";
 import { Inventory } from "../../../lib/cluster/inventory/inventory.ts";
-import { openAgent, openCluster } from "../../../lib/daemon/cluster.ts";
+import { openAgent, openCluster, openSerf } from "../../../lib/daemon/cluster.ts";
 import { type Config, SETTING_NAMES, SETTINGS } from "../../../lib/daemon/settings.ts";
 import { Directories } from "../../../lib/daemon/start_context.ts";
 import { StartFailure } from "../../../lib/daemon/start_failure.ts";
@@ -40,7 +40,7 @@ async function open(
     signal: AbortSignal.timeout(60_000),
   };
   const self = { hostUuid: numberedUuid(host), inventory: new Inventory() };
-  return (await openCluster(held, context, self)).cluster;
+  return (await openCluster(held, context, self, await openSerf(held, context))).cluster;
 }
 
 function rpcOf(agent: SerfProcess): Config["serfRpc"] {

@@ -4,6 +4,7 @@ import * as fc from "fast-check";
 import { parse } from "smol-toml";
 import { ConfigError, describeConfig, type Flags, loadConfig } from "../../../lib/daemon/config.ts";
 import { SETTING_NAMES, type SettingName, settingOf, spellings } from "../../../lib/daemon/settings.ts";
+import { parseServeArguments } from "../../../lib/serve/serve_arguments.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 const ABSENT = "/nonexistent/virtxd.toml";
@@ -146,8 +147,25 @@ Deno.test("listening nowhere at all is refused", async () => {
   assert.equal((await problems(loadConfig(flags({ listen: "", socket: "none" }), {}, ABSENT))).length, 1);
   const alone = await loadConfig(flags({ socket: "none" }), {}, ABSENT);
   assert.deepEqual(alone.values.listen, []);
-  const old = await loadConfig(flags({ socket: "none", compat: "0.1" }), {}, ABSENT);
-  assert.deepEqual(old.values.listen, [{ hostname: "127.0.0.1", port: 8080 }]);
+});
+
+Deno.test("compat is ignored with a warning, wherever it is set", async () => {
+  const path = await Deno.makeTempFile();
+  try {
+    await Deno.writeTextFile(path, 'compat = "0.2"\n');
+    const request = parseServeArguments(["--compat", "0.1", "--compat=0.3", "--socket", "none"]);
+    assert.ok(request.kind === "serve");
+    const { values, warnings } = await loadConfig(request.flags, { VIRTXD_COMPAT: "0.3" }, path);
+    assert.deepEqual([values.listen, values.socket], [[], null]);
+    assert.deepEqual(
+      warnings,
+      [`${path}:1:1`, "VIRTXD_COMPAT", "--compat"].map((at) =>
+        `${at}: the setting compat is ignored; remove it`
+      ),
+    );
+  } finally {
+    await Deno.remove(path);
+  }
 });
 
 Deno.test("values outside their rules are refused from each source", async () => {

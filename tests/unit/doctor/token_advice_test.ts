@@ -19,9 +19,8 @@ Deno.test("doctor names the ISOs that scoped tokens lose, until they are offered
     await Deno.writeTextFile(path, "");
   }
   const { files } = shared.tree;
-  let isUpgradeFrom02 = true;
   const advice = (...offers: string[]) =>
-    tokenAdvice({ names: ['token "ci"', 'SSO group "dev"'], offers, vms: ["web"], isUpgradeFrom02 }, {
+    tokenAdvice({ names: ['token "ci"', 'SSO group "dev"'], offers, vms: ["web"] }, {
       names: (path) => files.names(shared.at(path)),
       directories: (path) => files.directories(shared.at(path)),
     });
@@ -32,13 +31,8 @@ Deno.test("doctor names the ISOs that scoped tokens lose, until they are offered
   );
   assert.match(
     all?.todo ?? "",
-    /storage offer '\/vms\/ds\/debian.iso' '\/vms\/ds\/nas\/media\/\*.iso'; or set/,
+    /storage offer '\/vms\/ds\/debian.iso' '\/vms\/ds\/nas\/media\/\*.iso'$/,
   );
   assert.match((await advice("/vms/ds/debian.iso"))[0]?.what ?? "", /win.iso:/);
   assert.deepEqual(await advice("/vms/ds/debian.iso", "/vms/ds/nas/media/*.iso"), []);
-
-  isUpgradeFrom02 = false;
-  const [later] = await advice();
-  assert.match(later?.todo ?? "", /storage offer/);
-  assert.doesNotMatch(`${later?.what} ${later?.todo}`, /compat|upgrade|0\.3/);
 });

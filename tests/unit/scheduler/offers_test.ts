@@ -19,9 +19,9 @@ const DESK: Vmdef = { ...SMALL_VMDEF, nets: [], video: "qxl" };
 
 Deno.test("placement finds the few hosts that may have a device, without asking more hosts for it", async () => {
   await using scene = await VmHost.start();
-  // The three smallest: one has it, one has published nothing, and one has left its offer behind.
-  const offers = [...Array(27).fill(REDUCED), WHOLE, undefined, REDUCED];
-  const { advisor, asked } = await offeringCluster(scene, offers, [numberedUuid(30)]);
+  // The three smallest: one has it, and two have published nothing.
+  const offers = [...Array(27).fill(REDUCED), WHOLE, undefined, undefined];
+  const { advisor, asked } = await offeringCluster(scene, offers);
   await advisor.rank({ ...DESK, video: undefined });
   const usual = asked.splice(0).length;
   const verdicts = await advisor.rank(DESK);

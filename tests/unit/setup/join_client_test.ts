@@ -11,6 +11,7 @@ import { newHostKeys, newTlsKey, toCredentials } from "../../../lib/pki/credenti
 import { Invitations } from "../../../lib/pki/invitations.ts";
 import { parseJoinToken } from "../../../lib/pki/join_token.ts";
 import { type KeysToCertify, RENEWAL, requestCertificates } from "../../../lib/pki/proven_request.ts";
+import { probeOldHosts } from "../../../lib/peers/old_hosts.ts";
 import { findAuthority, joinAddress, requestAdmission } from "../../../lib/setup/join_client.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
 import { CaHosts } from "../access/support/ca_hosts.ts";
@@ -63,6 +64,7 @@ async function withCluster(
   const admission = new Admission({
     cluster: { hosts: () => members, member: (uuid) => members.find(({ peer }) => peer.uuid === uuid) },
     self: HOST,
+    versionRefusal: () => probeOldHosts(members),
     authority: { read: () => file.read(), renewing: ca.renewing.bind(ca) },
     issuedElsewhere: () => Promise.resolve([]),
     signer: {

@@ -38,6 +38,7 @@ export class CaHost {
   isUp = true;
   isSigner = false;
   canHold = true;
+  isTooOld = false;
   /** Whether other holders cannot connect to it. */
   isCutOff = false;
   fault: FaultHook | undefined;
@@ -57,6 +58,7 @@ export class CaHost {
       address: "127.0.0.1",
       port: 8080,
       prototype: false,
+      isTooOld: this.isTooOld,
       capabilities: new Set(canHold ? ["shared_ca"] : []),
     };
     return { peer, cstate: this.isUp ? HostState.active : HostState.failed };

@@ -50,7 +50,8 @@ Deno.test("members that are hosts become peers; other members only count", () =>
       address: "10.0.0.7",
       port: 9090,
       prototype: false,
-      capabilities: new Set(["host_watch", "ownership_records"]),
+      capabilities: new Set(),
+      isTooOld: true,
     },
     cstate: HostState.active,
   });
@@ -63,15 +64,6 @@ Deno.test("members that are hosts become peers; other members only count", () =>
     capabilities: new Set(),
   });
   assert.equal(members.alive, 4);
-});
-
-Deno.test("hosts of earlier versions, which do not heed what is recorded on shared storage, are known by their tag", () => {
-  const members = new Members(silentLogger);
-  const tagged = (version: string) => new Map([[TAGS.uuid, A], [TAGS.protocol, version]]);
-  for (const [version, earlier] of [["1", true], ["2", undefined], ["3", undefined], ["1", true]] as const) {
-    members.update([member("virt1", A, { tags: tagged(version) })]);
-    assert.equal(members.host(A)?.peer.capabilities.has("ownership_records"), !earlier);
-  }
 });
 
 Deno.test("each change is told once, with what was before", () => {

@@ -57,17 +57,6 @@ async function probesPerMinute(sim: ClusterSim): Promise<number> {
   return (sim.http.probes - before) / sim.hosts.length;
 }
 
-/** Makes a host send the records of an earlier version, without the faults that it finds. */
-function makeOld({ agent }: SimHost): void {
-  const { setTags, userEvent } = agent;
-  agent.setTags = (tags, remove) => setTags.call(agent, { ...tags, virtxd: "1" }, remove);
-  agent.userEvent = (name, payload) => {
-    const record = decodeRecord(name, payload);
-    const old = record?.kind === "host" ? encodeHostInfo(record.host, record.origin) : payload;
-    return userEvent.call(agent, name, old ?? payload);
-  };
-}
-
 Deno.test("all of 60 hosts see within 20 s that virtxd on one of them is away, and that it is back", async () => {
   using sim = new ClusterSim({ hosts: 60, vmsPerHost: 3, wire: true, seed: 21 });
   await sim.start();
@@ -208,18 +197,20 @@ Deno.test("a host without its Serf agent has failed to the others, and says itse
   assert.deepEqual(subject.health.conditions, []);
 });
 
-Deno.test("hosts of an earlier version do not count as away because they are silent, but only when they are away", async () => {
-  using sim = new ClusterSim({ hosts: 8, vmsPerHost: 1, seed: 11, wire: true });
-  const old = sim.hosts.slice(3);
-  for (const host of old) makeOld(host);
+Deno.test("a host that is too old counts as away although it answers, until it is upgraded", async () => {
+  using sim = new ClusterSim({ hosts: 3, vmsPerHost: 1, seed: 11, wire: true });
   await sim.start();
-  await assertNobodyIsCondemned(sim, 120_000);
-  const [subject] = old;
-  assert.ok(subject);
+  const subject = hostOf(sim, 2);
+  const others = sim.hosts.slice(0, 2);
+  await subject.agent.setTags({ version: "0.6.0" });
+  await untilSeen(sim, subject, "virtxd", others);
+  for (const { cluster } of others) {
+    assert.match(cluster?.conditionsOf(subject.uuid)[0]?.reason ?? "", /\(0\.6\.0\) is too old/);
+    assert.equal(cluster?.member(subject.uuid)?.cstate, HostState.active, "its VMs are not taken over");
+  }
   subject.stop();
-  await untilSeen(sim, subject, "virtxd", sim.hosts.slice(0, 3));
   subject.start();
-  await untilSeen(sim, subject, undefined, sim.hosts.slice(0, 3));
+  await untilSeen(sim, subject, undefined, others);
 });
 
 Deno.test("a host of the prototype that does not answer is noticed", async () => {
