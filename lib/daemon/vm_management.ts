@@ -123,7 +123,6 @@ export async function openVms(
     ...parts,
     records: platformRecords(tree),
     clock,
-    lacks: (host, name) => cluster.member(host)?.peer.capabilities.has(name) === false,
   });
   const unasked = (op: string, vm: string) => ({ id: newIdOfHost(hostUuid), op, vm, by: "virtxd" });
   const ends: EndLog = held.use(
@@ -172,10 +171,6 @@ export async function openVms(
       haRecords,
       savedAssociations: new SavedAssociations(parts.kinds.of(SAVED_ASSOCIATIONS)),
       wipesLuns: context.config.wipeLuns,
-      hostsWithout: (capability) =>
-        [...inventory.hosts()]
-          .filter(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(capability) === false)
-          .map(({ def }) => def.name),
       signs: new SignsOfLife(tree),
       debtFile: directories.stateFile(hostUuid, "owed.json"),
       rekeyRecords: context.rekeyRecords,

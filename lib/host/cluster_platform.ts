@@ -32,8 +32,6 @@ export interface ClusterPlatformOptions {
   readonly storage: { refusal(): Promise<VirtxError | undefined> };
   readonly libc?: Pick<Libc, "findKernelFile">;
   readonly records: PlatformRecords;
-  /** Whether a host is known to lack a capability. */
-  readonly lacks?: (host: string, capability: string) => boolean;
   readonly clock: Clock;
 }
 
@@ -101,12 +99,6 @@ export class ClusterPlatform {
       if (offer) offers.set(uuid, offer);
     }
     return offers;
-  }
-
-  /** The names of the hosts that lack a capability. */
-  hostsWithout(capability: string): readonly string[] {
-    const { inventory, lacks } = this.#o;
-    return [...inventory.hosts()].filter(({ uuid }) => lacks?.(uuid, capability)).map(({ def }) => def.name);
   }
 
   /** A host without a record, such as one of openSUSE/virtx, may not read overlays with subclusters. */

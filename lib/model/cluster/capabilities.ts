@@ -5,13 +5,6 @@
  */
 import { NUMBERED_CAPABILITIES } from "./numbered_capabilities.ts";
 
-export const BACKUP_POOLS_CAPABILITY = "backup_pools";
-export const HOST_OFFER_CAPABILITY = "host_offer";
-export const NFS_MOUNTS_CAPABILITY = "nfs_mounts";
-export const ISOLATION_CAPABILITY = "isolation";
-
-export const COLD_COPIES_CAPABILITY = "cold_copies";
-
 /** A host of 0.7.0 looks for the hash of each of these, and turns a feature off if one is missing. */
 const HASHED_CAPABILITIES: readonly string[] = `
   accounts adoption attended_reboot backup_folding backup_job_vms backup_jobs backup_locks backup_pools

@@ -179,13 +179,11 @@ Deno.test("two holders that drop each other at once leave one with the key", asy
   }
 });
 
-Deno.test("the holders list themselves again after an earlier version has erased them", async () => {
+Deno.test("the holders list themselves again if the stored list names none", async () => {
   await using all = await CaHosts.shared(3);
-  all.host(3).canHold = false;
   await all.host(3).access.list.change("Cannot write", (list) => ({ ...list, ca: undefined }));
   await all.host(1).follow();
   assert.equal(all.host(1).ca.state?.holders.length, 3);
-  await assert.rejects(all.host(1).holders.choose("auto"), /upgrade or remove the holder virt3/);
 });
 
 Deno.test("any host tells of missing holders, backups and days", async () => {

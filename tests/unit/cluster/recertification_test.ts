@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { Recertification } from "../../../lib/cluster/recertification.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
-import { VirtxError } from "../../../lib/model/error.ts";
 import { certifyQemuAuthority, foundAuthority } from "../../../lib/pki/authority.ts";
 import type { AuthorityFile } from "../../../lib/pki/authority_file.ts";
 import { trustedDuring } from "../../../lib/pki/authority_rotation.ts";

@@ -12,7 +12,12 @@ import { Invitations } from "../../../lib/pki/invitations.ts";
 import { parseJoinToken } from "../../../lib/pki/join_token.ts";
 import { type KeysToCertify, RENEWAL, requestCertificates } from "../../../lib/pki/proven_request.ts";
 import { probeOldHosts } from "../../../lib/peers/old_hosts.ts";
-import { findAuthority, joinAddress, requestAdmission } from "../../../lib/setup/join_client.ts";
+import {
+  findAuthority,
+  joinAddress,
+  requestAdmission,
+  requireRecentVersion,
+} from "../../../lib/setup/join_client.ts";
 import { apiFixture } from "../../support/api_fixture.ts";
 import { CaHosts } from "../access/support/ca_hosts.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
@@ -314,6 +319,28 @@ Deno.test("a host that nobody listens at, or that is not secured, is named", asy
   assert.deepEqual(joinAddress("virt1"), { hostname: "virt1", port: 8080 });
 });
 
+Deno.test("a holder admits nobody while a member may run a virtxd that is too old", () =>
+  withCluster(async ({ members, admission }) => {
+    const old = member(crypto.randomUUID(), "virt3", "127.0.0.3");
+    members.push({ ...old, peer: { ...old.peer, isTooOld: true, version: "0.6.0", closed: true } });
+    const secret = Buffer.from(parseJoinToken((await admission.invite()).token).secret).toString("hex");
+    const scope = { host: NEW, names: ["virt2"], addresses: ["127.0.0.2"] };
+    const request = { secret, name: "virt2", certificate: requestCertificates(scope, newKeys(), secret) };
+    await assert.rejects(admission.admit(request), /virtxd is too old on virt3 \(0\.6\.0\)/);
+    assert.equal((await admission.openInvitations()).items.length, 1, "the token is not used up");
+    members.pop();
+    await admission.admit(request);
+  }));
+
+Deno.test("a host does not join at one whose virtxd is too old", () =>
+  withCluster(async ({ all, port }) => {
+    // The API of the tests has the version 0.0.0-test.
+    await assert.rejects(
+      requireRecentVersion({ hostname: "127.0.0.1", port }, all.authority.certificate),
+      /virtxd 0\.0\.0-test is too old.*Upgrade the cluster to 0\.7\.0 first/,
+    );
+  }));
+
 Deno.test("an expired certificate is renewed, but only for its own host while that is a member", () =>
   withCluster(async ({ all, port, members, removed }) => {
     const aged = async (days: number, o: Parameters<typeof securedHost>[0] = { authority: all.authority }) =>
@@ -323,15 +350,14 @@ Deno.test("an expired certificate is renewed, but only for its own host while th
       ...member(HOST, "virt1", "127.0.0.1").peer,
       port,
       hostPort: 1,
-      capabilities: new Set(["shared_ca"]),
     };
-    const renew = (by = own, address = "127.0.0.2", to = holder) => {
+    const renew = (by = own, address = "127.0.0.2") => {
       const request = requestCertificates(
         { host: NEW, names: ["virt2"], addresses: [address] },
         keys,
         RENEWAL,
       );
-      return requestLateRenewal({ signers: { others: [to] } }, request, { ...by, trusted: own.trusted });
+      return requestLateRenewal({ signers: { others: [holder] } }, request, { ...by, trusted: own.trusted });
     };
     await assert.rejects(renew(), /Serf does not show/);
     const back = member(NEW, "virt2", "127.0.0.2");
@@ -348,10 +374,6 @@ Deno.test("an expired certificate is renewed, but only for its own host while th
     await assert.rejects(renew(older), /a later one/);
     await assert.rejects(renew(await aged(1)), /check the clocks/);
     await assert.rejects(renew(own, "127.0.0.9"), /another address/);
-    await assert.rejects(
-      renew(own, "127.0.0.2", { ...holder, capabilities: new Set<string>() }),
-      /upgrade it/,
-    );
     removed.set(NEW, Date.now() - 86_400_000);
     await assert.rejects(renew(), /was removed from the cluster/);
     removed.clear();
