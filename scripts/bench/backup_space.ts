@@ -75,9 +75,9 @@ async function jobRows(lab: BackupLab): Promise<readonly BenchRow[]> {
   await Promise.all(
     JOBS.map((job) => sh(`qemu-img compare -f raw -F qcow2 image ${newestOf(job)}/disk0.qcow2`)),
   );
-  // 0.4.0 stores plain images, and starts a new chain after as many backups as it keeps.
+  // Plain images, with a new chain after as many backups as are kept.
   const fulls = Math.ceil(RUNS / KEPT);
-  const formerMiB = fulls * await usedMiB("large.qcow2") + (RUNS - fulls) * CHANGED_MIB;
+  const plainMiB = fulls * await usedMiB("large.qcow2") + (RUNS - fulls) * CHANGED_MIB;
   // A fold into the full image may compact it, which the upload of that run or of the next one has to send.
   const followsFold = (run: number): boolean => fullImages[run] !== fullImages[Math.max(0, run - 2)];
   const ordinary = uploads.filter((_, run) => run > 0 && !followsFold(run));
@@ -85,7 +85,14 @@ async function jobRows(lab: BackupLab): Promise<readonly BenchRow[]> {
   return [
     ...pools.flatMap(({ job, peakMiB, writtenMiB }) => [
       atMostTimes(0.7, `most pool use between runs, ${job}`, "MiB", peakMiB, "the data", DATA_MIB),
-      atMostTimes(0.5, `written in ${RUNS} runs, ${job}`, "MiB", writtenMiB, "0.4.0, computed", formerMiB),
+      atMostTimes(
+        0.5,
+        `written in ${RUNS} runs, ${job}`,
+        "MiB",
+        writtenMiB,
+        "plain chains, computed",
+        plainMiB,
+      ),
     ]),
     { name: `restic with the last ${KEPT} images`, value: await usedMiB("images"), unit: "MiB" },
     atMostTimes(

@@ -4,14 +4,13 @@ import type { Vmdef } from "../../lib/model/vm.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import type { LabDaemon } from "../../tests/lab/support/lab_daemon.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
-import { versionBefore } from "../../tests/long/support/version_before.ts";
+import { PREVIOUS_RELEASE, versionBefore } from "../../tests/long/support/version_before.ts";
 import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
 import { EXECUTABLE } from "../executable.ts";
 import type { Bench } from "./row.ts";
 import { isBuilt } from "./support/executable.ts";
 import { inTurns, localJobs, type TimedJobs } from "./support/turns.ts";
 
-const RELEASE = { name: "0.5.0", commit: "50cb5d88" };
 const ROUNDS = 41;
 /** No slower, but for the noise of the median. */
 const MOST = 1.1;
@@ -28,8 +27,8 @@ const bench: Bench = async ({ skip }) => {
     const lab = held.use(await TestLab.up({ hosts: 1 }));
     return changesOn(held.use(await LabCluster.start(lab, { executable })).daemon(1));
   };
-  const before = await jobsOf(await versionBefore(RELEASE.commit));
-  const rows = await inTurns(ROUNDS, await jobsOf(EXECUTABLE), RELEASE.name, before);
+  const before = await jobsOf(await versionBefore());
+  const rows = await inTurns(ROUNDS, await jobsOf(EXECUTABLE), PREVIOUS_RELEASE.version, before);
   return rows.map((row) => ({ ...row, target: `≤ ${MOST} ×`, ok: (row.ratio ?? NaN) <= MOST }));
 };
 export default bench;

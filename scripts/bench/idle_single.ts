@@ -3,7 +3,7 @@ import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { delay } from "../../lib/std/delay.ts";
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
-import { versionBefore } from "../../tests/long/support/version_before.ts";
+import { PREVIOUS_RELEASE, versionBefore } from "../../tests/long/support/version_before.ts";
 import { disk, SMALL_VMDEF } from "../../tests/support/vmdef_examples.ts";
 import { EXECUTABLE } from "../executable.ts";
 import { atMost, atMostTimes, type Bench } from "./row.ts";
@@ -11,12 +11,13 @@ import { cpuMs } from "./support/cpu_time.ts";
 import { editNoticedS } from "./support/virsh_edit.ts";
 import { isBuilt } from "./support/executable.ts";
 
-const RELEASE = { name: "0.5.0", commit: "50cb5d88" };
 const VMS = 10;
 const THIN = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 1 };
 /** New VMs are indexed, and the heap is compacted. */
 const SETTLING_MS = 200_000;
 const MINUTES = 4;
+/** No more, but for the noise of a small difference between two measurements. */
+const MOST = 1.25;
 
 interface Use {
   readonly cpuMs: number;
@@ -32,7 +33,7 @@ const bench: Bench = async ({ skip }) => {
     return [];
   }
   await using held = new AsyncDisposableStack();
-  const old = await singleHost(await versionBefore(RELEASE.commit), held);
+  const old = await singleHost(await versionBefore(), held);
   const current = await singleHost(EXECUTABLE, held);
   const bare = await singleHost(EXECUTABLE, held);
   await bare.killDaemon(1);
@@ -40,11 +41,11 @@ const bench: Bench = async ({ skip }) => {
   const [before, now, floor] = await Promise.all([useOf(old), useOf(current), useOf(bare, false)]);
   const above = (kind: keyof Use, name: string, unit: string) =>
     atMostTimes(
-      0.333,
+      MOST,
       `${name} above libvirtd alone`,
       unit,
       now[kind] - floor[kind],
-      RELEASE.name,
+      PREVIOUS_RELEASE.version,
       before[kind] - floor[kind],
     );
   return [

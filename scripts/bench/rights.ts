@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { versionBefore } from "../../tests/long/support/version_before.ts";
+import { PREVIOUS_RELEASE, versionBefore } from "../../tests/long/support/version_before.ts";
 import { SecuredDaemon } from "../../tests/support/secured_daemon.ts";
 import { EXECUTABLE } from "../executable.ts";
 import { atMostTimes, type Bench, type BenchRow } from "./row.ts";
@@ -7,8 +7,6 @@ import { cpuMs } from "./support/cpu_time.ts";
 import { isBuilt } from "./support/executable.ts";
 import { percentile } from "./support/stall.ts";
 
-/** The last release that checked a right only once. */
-const BASELINE = { version: "0.6.0", commit: "e482d40f7" };
 const NAME = "CPU time of an authenticated read";
 const STREAMS = 200;
 /** A host accepts fewer streams than that from one address. */
@@ -20,13 +18,13 @@ const WARM_UP_ROUNDS = 2;
 const PARALLEL_READS = 8;
 const RATIO_MAX = 1.1;
 
-/** What it costs to check rights when they are used, side by side with a release that did not. */
+/** What it costs to check rights when they are used, side by side with the previous release. */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {
     skip(NAME, Deno.uid() === 0 ? "run deno task build first" : "it needs root");
     return [];
   }
-  await using before = await Subject.start(await versionBefore(BASELINE.commit));
+  await using before = await Subject.start(await versionBefore());
   await using now = await Subject.start(EXECUTABLE);
   for (let round = 0; round < WARM_UP_ROUNDS; round++) await readUs([now, before]);
   const plain = await compare(NAME, now, before);
@@ -39,7 +37,7 @@ async function compare(name: string, now: Subject, before: Subject): Promise<Ben
   const rounds: (readonly number[])[] = [];
   for (let round = 0; round < ROUNDS; round++) rounds.push(await readUs([now, before]));
   const median = (side: number): number => percentile(rounds.map((round) => round[side] ?? NaN), 0.5);
-  return atMostTimes(RATIO_MAX, name, "µs", median(0), BASELINE.version, median(1));
+  return atMostTimes(RATIO_MAX, name, "µs", median(0), PREVIOUS_RELEASE.version, median(1));
 }
 
 /** Each daemon's whole CPU time per read. They work in lockstep, so that a busy machine slows them alike. */

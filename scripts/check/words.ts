@@ -3,9 +3,9 @@
  * Finds new names that use a home-made word in place of the usual one (docs/internals/style.md). Only names
  * declared since the last release count, so that old code is renamed when it moves, and not in one sweep.
  */
+import { PREVIOUS_RELEASE } from "../../tests/long/support/version_before.ts";
 import { run } from "../command.ts";
 
-const LAST_RELEASE = "50cb5d88";
 const SOURCES = ["lib/*.ts", "lib/*.tsx", "scripts/*.ts", ":!*.gen.ts"];
 const DIFF_OPTIONS = ["--no-color", "--no-ext-diff", "--dst-prefix=b/", "--unified=0", "--find-renames"];
 
@@ -56,7 +56,10 @@ export function unusualNames(diff: string): readonly string[] {
 }
 
 /** Finds nothing in a tree without the project's history, such as a source archive. */
-export async function findUnusualNames(root: string, release = LAST_RELEASE): Promise<readonly string[]> {
+export async function findUnusualNames(
+  root: string,
+  release: string = PREVIOUS_RELEASE.commit,
+): Promise<readonly string[]> {
   const git = (...args: readonly string[]): ReturnType<typeof run> =>
     run(["git", "-c", `safe.directory=${root}`, ...args], { cwd: root });
   const changed = await git("diff", ...DIFF_OPTIONS, release, "--", ...SOURCES);

@@ -2,7 +2,7 @@
 import type { CliHost } from "../../../tests/lab/support/cli_host.ts";
 import { shellJobs, type TimedJobs } from "./turns.ts";
 
-/** The life of a VM that is never started, by the CLI of any release since 0.3.0. */
+/** The life of a VM that is never started, by the CLI. */
 export function everydayCommands(desk: CliHost): TimedJobs {
   return shellJobs((line) => desk.must(line), {
     "CLI create": "virtx vm create --name cli@ --cpu-model maximum --memory 64MiB --disk size=1GiB",

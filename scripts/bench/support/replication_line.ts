@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** First copies of system files: their size on a slow line, and their speed on a fast one against 0.4.0. */
+/** First copies of system files: their size on a slow line, and their speed on a fast one. */
 import { TwoSites } from "../../../tests/lab/support/two_sites.ts";
-import { versionBefore } from "../../../tests/long/support/version_before.ts";
+import { PREVIOUS_RELEASE, versionBefore } from "../../../tests/long/support/version_before.ts";
 import { limitBandwidth } from "../../lab/faults/bandwidth.ts";
 import { atMostTimes, type BenchRow } from "../row.ts";
 import { percentile } from "./stall.ts";
 
-/** 0.4.0, which neither compressed nor adapted its requests. */
-const BASELINE = "425db95c";
 const SLOW_MBIT = 20;
 const SMALL_MIB = 48;
 const LARGE_MIB = 10 * SMALL_MIB;
@@ -23,7 +21,7 @@ interface Copy {
 
 export async function lineRows(): Promise<BenchRow[]> {
   await using present = await TwoSites.up();
-  await using baseline = await TwoSites.up(2, { executable: await versionBefore(BASELINE) });
+  await using baseline = await TwoSites.up(2, { executable: await versionBefore() });
   await Promise.all([present, baseline].map(createVms));
   const slow = await slowCopy(present);
   await firstCopy(baseline, "small"); // so both have loaded their code
@@ -41,7 +39,7 @@ export async function lineRows(): Promise<BenchRow[]> {
       name,
       "s",
       percentile(ours.map(figure), 0.5),
-      "0.4.0",
+      PREVIOUS_RELEASE.version,
       percentile(theirs.map(figure), 0.5),
     );
   return [
