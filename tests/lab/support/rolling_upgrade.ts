@@ -1,21 +1,52 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the short and the long test of a rolling upgrade share. */
 import assert from "node:assert/strict";
+import { isDeepStrictEqual } from "node:util";
+import { PREVIOUS_VERSION } from "../../../lib/model/cluster/previous_release.ts";
 import {
   DiskManagement,
   DiskProvisioning,
   Firmware,
+  MigrationState,
   MigrationType,
   Runstate,
 } from "../../../lib/model/enums.ts";
 import type { Vmdef } from "../../../lib/model/vm.ts";
+import { until } from "../../../scripts/lab/until.ts";
+import { versionBefore } from "../../long/support/version_before.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { CliHost } from "./cli_host.ts";
 import type { LabCluster } from "./lab_cluster.ts";
 import type { LabDaemonOptions } from "./lab_daemon.ts";
 import { Traveller } from "./migration_cluster.ts";
-import { arrives, isWell, SETTLE_MS } from "./mixed_cluster.ts";
+import { NumberingGuest } from "./numbering_guest.ts";
 
-export const COLD = { migration_type: MigrationType.cold };
+/** Longer than a host takes to look at its storage again. */
+export const SETTLE_MS = 30_000;
+/** The expected answer of /readyz. */
+const WELL = { ready: true, degraded: [] };
+const COLD = { migration_type: MigrationType.cold };
+/** The guest fills 2.3 MiB a second. */
+const GUEST_MIB = 4_096;
+
+/**
+ * Makes sure that every host is ready, and that none says of itself or of another that something is wrong.
+ */
+export async function isWell(cluster: LabCluster): Promise<void> {
+  for (const n of cluster.numbers) {
+    let said: unknown;
+    await until(`host ${n} to be well`, async () => {
+      said = await (await cluster.daemon(n).fetch("/readyz")).json();
+      return isDeepStrictEqual(said, WELL) || undefined;
+    }, SETTLE_MS).catch((cause) => assert.fail(`${cause}: ${JSON.stringify(said)}`));
+  }
+}
+
+async function arrives(traveller: Traveller, to: number, by: number, options = {}): Promise<void> {
+  await traveller.begin(to, options, by);
+  const { state, reason } = await traveller.ended(by);
+  assert.deepEqual([state, reason], [MigrationState.completed, ""]);
+}
 
 function vmdef(name: string, but: Partial<Vmdef> = {}): Vmdef {
   const made = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
@@ -26,14 +57,14 @@ function vmdef(name: string, but: Partial<Vmdef> = {}): Vmdef {
  * Has a VM go through its life on one host, while another is asked, and move to that and back; nothing is
  * left of it.
  */
-export async function lives(
+async function lives(
   cluster: LabCluster,
   { name, on, by }: { readonly name: string; readonly on: number; readonly by: number },
 ): Promise<void> {
   const [here, there] = [cluster.daemon(on), cluster.daemon(by)];
   const vm = await there.json<string>("POST", "/vms", { vmdef: vmdef(name), host: cluster.uuid(on) });
   const traveller = new Traveller(cluster, vm);
-  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS); // the version before learns of it by gossip alone
+  await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
   const undefineAndRegister = async (): Promise<void> => {
     await cluster.host(on).exec(["virsh", "undefine", vm]);
     await there.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(on) });
@@ -50,10 +81,7 @@ export async function lives(
   await here.json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   await arrives(traveller, on, by, COLD);
   await traveller.restsOn(on, Runstate.poweroff, SETTLE_MS);
-  // Until gossip has withdrawn the source's claim, a host hands the file of an undefined VM back to it.
-  // 0.1.0 does not look for it there.
-  const { info } = await here.json<{ info: { version: string } }>("GET", "/openapi.json");
-  if (!info.version.startsWith("0.1.")) await undefineAndRegister();
+  await undefineAndRegister();
   await there.json("DELETE", `/vms/${vm}`, { deletestorage: true });
   assert.equal(await exists(cluster, `/vms/ds/${name}.qcow2`), false);
   // The disk is nobody's, so that another VM may have it at once.
@@ -78,7 +106,7 @@ export async function createOn(
 }
 
 /** Starts a guest, so that it has UEFI variables if it needs them, and ends it. */
-export async function runsOn({ cluster, vm }: Traveller, n: number): Promise<void> {
+async function runsOn({ cluster, vm }: Traveller, n: number): Promise<void> {
   await cluster.daemon(n).json("POST", `/vms/${vm}/runstate/boot`);
   await cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
 }
@@ -93,36 +121,64 @@ export async function restartDaemon(
   await cluster.complete();
 }
 
-/** A cluster of an older version, with a Linux guest that runs on host 1 and a stopped UEFI VM on host 2. */
+/** A cluster of the previous release, with a writing guest on host 1 and a stopped UEFI VM on host 2. */
 export class RollingUpgrade {
-  #uptimeSeconds = 0;
+  /** The guest's host. */
+  #at = 1;
+  #acknowledged = 0;
 
-  private constructor(readonly cluster: LabCluster, readonly web: Traveller, readonly uefi: Traveller) {}
+  private constructor(
+    readonly cluster: LabCluster,
+    private readonly guest: NumberingGuest,
+    private readonly uefi: Traveller,
+  ) {}
 
   static async prepare(cluster: LabCluster): Promise<RollingUpgrade> {
-    const web = await Traveller.create(cluster, "web");
-    await web.boot();
     const uefi = await createOn(cluster, "uefi", 2, { firmware: Firmware.uefi });
     await runsOn(uefi, 2);
-    const upgrade = new RollingUpgrade(cluster, web, uefi);
-    await upgrade.#assertGuestContinues();
-    return upgrade;
+    const options = { disk: "/vms/ds/writer.qcow2", sizeMiB: GUEST_MIB };
+    const guest = await NumberingGuest.create(await CliHost.set(cluster), "writer", options);
+    await guest.start();
+    return new RollingUpgrade(cluster, guest, uefi);
   }
 
-  async upgradeFirstHost(): Promise<void> {
-    await restartDaemon(this.cluster, 1);
-    await this.web.restsOn(1, Runstate.running, SETTLE_MS);
-    await isWell(this.cluster);
-    await this.#assertGuestContinues();
+  get guestUuid(): string {
+    return this.guest.uuid;
   }
 
-  /** @param moves each has the target and the host that is asked. The last one leads back to host 1 */
-  async migrateLive(moves: readonly (readonly [to: number, by: number])[]): Promise<void> {
-    for (const [to, by] of moves) {
-      await arrives(this.web, to, by);
-      await this.web.restsOn(to, Runstate.running, SETTLE_MS);
+  async upgrade(n: number): Promise<void> {
+    await restartDaemon(this.cluster, n);
+    await this.#requireUndisturbed();
+  }
+
+  /** Takes a host back as the manual says. */
+  async downgrade(n: number): Promise<void> {
+    await this.cluster.host(n).exec(["virtxd", "uninstall", "--downgrade", PREVIOUS_VERSION, "--yes"]);
+    await restartDaemon(this.cluster, n, { executable: await versionBefore() });
+    await this.#requireUndisturbed();
+  }
+
+  /** Migrates the guest live. @param by the host that is asked */
+  async migrate(to: number, by: number): Promise<void> {
+    await arrives(new Traveller(this.cluster, this.guest.uuid), to, by);
+    this.#at = to;
+    this.guest.desk = await CliHost.set(this.cluster, to);
+    await this.#requireUndisturbed();
+  }
+
+  /** Requires every write that the guest has seen completed, and that it was started only once. */
+  async checkWrites(): Promise<void> {
+    await this.guest.check();
+    // After a boot it would go on counting. A QEMU that receives it has the argument -incoming.
+    let boots = 0;
+    for (const n of this.cluster.numbers) {
+      const { stdout } = await this.cluster.host(n).run([
+        "cat",
+        `/var/log/libvirt/qemu/${this.guest.uuid}.log`,
+      ]);
+      boots += stdout.split(": starting up ").slice(1).filter((run) => !run.includes("-incoming")).length;
     }
-    await this.#assertGuestContinues();
+    assert.equal(boots, 1, "the guest was restarted");
   }
 
   async manageVmsOfBothVersions(): Promise<void> {
@@ -141,23 +197,12 @@ export class RollingUpgrade {
     assert.ok(await exists(cluster, `/vms/ds/nvram/${uefi.vm}.fd`));
   }
 
-  async upgradeOtherHosts(): Promise<void> {
-    const { cluster, web } = this;
-    const others = cluster.numbers.slice(1);
-    for (const n of others) {
-      await restartDaemon(cluster, n);
-      await isWell(cluster);
-    }
-    await web.restsOn(1, Runstate.running, SETTLE_MS);
-    for (const to of [...others, 1]) await arrives(web, to, 1);
-    await lives(cluster, { name: "new", on: 1, by: 2 });
-    await this.#assertGuestContinues();
-  }
-
-  /** The guest answers on host 1, and its uptime has grown. */
-  async #assertGuestContinues(): Promise<void> {
-    const uptimeSeconds = await this.web.answersOn(1);
-    assert.ok(uptimeSeconds > this.#uptimeSeconds, "the guest was restarted");
-    this.#uptimeSeconds = uptimeSeconds;
+  /** All hosts are well, and the guest runs only on its host, and writes on. */
+  async #requireUndisturbed(): Promise<void> {
+    await new Traveller(this.cluster, this.guest.uuid).restsOn(this.#at, Runstate.running, SETTLE_MS);
+    await isWell(this.cluster);
+    const acknowledged = await this.guest.writesMore();
+    assert.ok(acknowledged > this.#acknowledged, "the guest has lost its count");
+    this.#acknowledged = acknowledged;
   }
 }

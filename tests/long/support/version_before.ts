@@ -9,9 +9,9 @@ const CACHE = `${ROOT}/.lab/cache`;
 export const PREVIOUS_RELEASE = { version: PREVIOUS_VERSION, commit: "d52a01538" } as const;
 
 /**
- * The executable of the version before, built from the history of this checkout; it is kept for the next
+ * The executable of the previous release, built from the history of this checkout; it is kept for the next
  * time.
- * @param commit of another release
+ * @param commit of an older release, to test that it is refused
  * @throws as checkOut
  */
 export async function versionBefore(commit: string = PREVIOUS_RELEASE.commit): Promise<string> {
