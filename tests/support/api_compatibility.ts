@@ -48,7 +48,6 @@ class Comparison {
     }
     // Generated clients name their types after the schemas.
     for (const [name, schema] of Object.entries(this.#old.components.schemas)) {
-      if (name === "NewToken") continue; // renamed in 0.2.0: in Go it is the constructor of Token
       if (!this.#now.components.schemas[name]) yield gone(`schema ${name}`, schema);
     }
   }
@@ -56,7 +55,7 @@ class Comparison {
   *#operation(old: PlacedOperation, now: PlacedOperation): Generator<Break> {
     const id = old.operationId;
     const access = now["x-virtx-access"];
-    const before = old["x-virtx-access"] ?? access; // the first release had no roles
+    const before = old["x-virtx-access"];
     if (ROLES.indexOf(access) > ROLES.indexOf(before)) yield changed(`${id} needs ${access}`);
     for (const parameter of old.parameters ?? []) {
       const place = `${id} parameter ${parameter.name}`;

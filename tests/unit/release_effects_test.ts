@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { type Call, differences } from "../support/releases/effect_comparison.ts";
-import { recordings } from "../support/releases/recordings.ts";
 
 function call(line: string, changes: Call["changes"]): Call {
   return { line, code: 0, shape: [], changes };
@@ -25,14 +24,4 @@ Deno.test("differences reports a changed, missing or additional effect once, at 
     'create: file b is "stands alone" instead of "missing"',
     'delete: VM a is "off" instead of "missing"',
   ]);
-});
-
-Deno.test("the recorded effects show that 0.6.0 broke the copy of a backup, although the backup succeeded", () => {
-  const recorded = new Map(recordings<readonly Call[]>("effects.json", "0.5.0"));
-  const found = differences(recorded.get("0.5.0") ?? [], recorded.get("0.6.0") ?? []);
-  const ofBackup = found.filter((difference) => difference.startsWith("sleep 1; virtx vm backup vb1: "));
-  assert.equal(ofBackup.length, 2);
-  for (const difference of ofBackup) {
-    assert.match(difference, /is "needs a backing file.* instead of "stands alone/);
-  }
 });

@@ -1,81 +1,89 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What earlier releases accepted still works. If this fails, fix the product: recordings never change. */
+/** What the previous release accepted still works. If this fails, fix the product: recordings never change. */
 import assert from "node:assert/strict";
 import type { OpenApiDocument } from "../../lib/api/docs/openapi.ts";
 import type { Command, Flag } from "../../lib/cli/core/command.ts";
 import { ExitCode } from "../../lib/cli/core/exit_code.ts";
 import { describeConfig, loadConfig } from "../../lib/daemon/config.ts";
 import { parseDoctorArguments } from "../../lib/doctor/doctor.ts";
+import { PREVIOUS_VERSION } from "../../lib/model/cluster/previous_release.ts";
 import { parseServeArguments } from "../../lib/serve/serve_arguments.ts";
 import { parseSetupArguments, type SetupCommand } from "../../lib/setup/setup_arguments.ts";
 import { brokenPromises } from "../support/api_compatibility.ts";
 import { fixture } from "../support/fixtures.ts";
+import { ACCEPTED_DIFFERENCES } from "../support/releases/accepted_differences.ts";
 import { brokenLines, type CommandLines } from "../support/releases/command_lines.ts";
-import { FIRST_RELEASE, recordings } from "../support/releases/recordings.ts";
-import { covers } from "../support/releases/session.ts";
+import { recording } from "../support/releases/recordings.ts";
 import type { RecordedSetting } from "../support/releases/settings.ts";
 import { lostValues, shapeOf } from "../support/releases/shape.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { CATALOGUE } from "../support/cli_catalogue.ts";
 
-for (const [release, lines] of recordings<CommandLines>("commands.json")) {
-  Deno.test(`the routes and schemas of ${release} remain`, () => {
-    // openapi_test.ts makes sure that this is what a host serves.
-    const now: OpenApiDocument = JSON.parse(fixture("api/openapi.json"));
-    const old: OpenApiDocument = JSON.parse(fixture(`api/released/${release}.json`));
-    assert.deepEqual(brokenPromises(now, [old]), []);
-  });
+const LINES = recording<CommandLines>("commands.json");
 
-  Deno.test(`the commands, flags and exit codes of ${release} remain`, () => {
-    assert.deepEqual(brokenLines(lines, CATALOGUE), []);
-    for (const line of lines.setup) {
-      const [command, ...args] = line.split(" ");
-      const { kind } = command === "doctor"
-        ? parseDoctorArguments(args)
-        : parseSetupArguments(command as SetupCommand, args);
-      assert.notEqual(kind, "mistake", line);
-    }
-    assert.deepEqual({ ...ExitCode, ...lines.exitCodes }, ExitCode);
-  });
+Deno.test(`the routes and schemas of ${PREVIOUS_VERSION} remain`, () => {
+  // openapi_test.ts makes sure that this is what a host serves.
+  const now: OpenApiDocument = JSON.parse(fixture("api/openapi.json"));
+  const old: OpenApiDocument = JSON.parse(fixture(`api/released/${PREVIOUS_VERSION}.json`));
+  assert.deepEqual(brokenPromises(now, [old]), ACCEPTED_DIFFERENCES.api);
+});
 
-  Deno.test(`a lost command, flag, letter, choice or repetition of ${release} is noticed`, () => {
-    const after = (change: (command: Command) => Command[]) => {
-      const nouns = CATALOGUE.nouns.map((noun) => ({ ...noun, commands: noun.commands.flatMap(change) }));
-      return brokenLines(lines, { ...CATALOGUE, nouns, all: CATALOGUE.all.flatMap(change) });
+Deno.test(`the commands, flags and exit codes of ${PREVIOUS_VERSION} remain`, () => {
+  assert.deepEqual(brokenLines(LINES, CATALOGUE), ACCEPTED_DIFFERENCES.commands);
+  for (const line of LINES.setup) {
+    const [command, ...args] = line.split(" ");
+    const { kind } = command === "doctor"
+      ? parseDoctorArguments(args)
+      : parseSetupArguments(command as SetupCommand, args);
+    assert.notEqual(kind, "mistake", line);
+  }
+  assert.deepEqual({ ...ExitCode, ...LINES.exitCodes }, ExitCode);
+});
+
+Deno.test(`a lost command, flag, letter, choice or repetition of ${PREVIOUS_VERSION} is noticed`, () => {
+  const after = (change: (command: Command) => Command[]) => {
+    const nouns = CATALOGUE.nouns.map((noun) => ({ ...noun, commands: noun.commands.flatMap(change) }));
+    return brokenLines(LINES, { ...CATALOGUE, nouns, all: CATALOGUE.all.flatMap(change) });
+  };
+  const withFlags = (but: Partial<Flag>) =>
+    after((command) => [{ ...command, flags: (command.flags ?? []).map((flag) => ({ ...flag, ...but })) }]);
+  assert.ok(after((command) => command.path[1] === "pause" ? [] : [command]).includes("vm pause"));
+  assert.ok(withFlags({ name: "other" }).includes("vm delete --storage"));
+  assert.ok(withFlags({ short: "Z" }).includes("vm delete -y"));
+  assert.ok(withFlags({ choices: ["yaml"] }).includes("vm export x --format=toml"));
+  assert.ok(withFlags({ repeat: false }).includes("vm create --disk=x --disk=x"));
+});
+
+Deno.test(`the settings of ${PREVIOUS_VERSION} keep their names, values and defaults`, async () => {
+  await using directory = await TempDir.create();
+  const path = directory.at("virtxd.toml");
+  const gone: string[] = [];
+  for (
+    const { key, flag, variable, values, default: preset } of recording<readonly RecordedSetting[]>(
+      "settings.json",
+    )
+  ) {
+    const effective = async (args: readonly string[], env: Record<string, string> = {}, file = "") => {
+      const request = parseServeArguments(args);
+      assert.ok(request.kind === "serve", args.join(" "));
+      await Deno.writeTextFile(path, file);
+      const text = describeConfig(await loadConfig(request.flags, env, path));
+      return new RegExp(`^${key} = (.*?) +#`, "m").exec(text)?.[1];
     };
-    const withFlags = (but: Partial<Flag>) =>
-      after((command) => [{ ...command, flags: (command.flags ?? []).map((flag) => ({ ...flag, ...but })) }]);
-    assert.ok(after((command) => command.path[1] === "pause" ? [] : [command]).includes("vm pause"));
-    assert.ok(withFlags({ name: "other" }).includes("vm delete --storage"));
-    assert.ok(withFlags({ short: "Z" }).includes("vm delete -y"));
-    assert.ok(withFlags({ choices: ["yaml"] }).includes("vm export x --format=toml"));
-    assert.ok(withFlags({ repeat: false }).includes("vm create --disk=x --disk=x"));
-  });
-}
-
-for (const [release, settings] of recordings<readonly RecordedSetting[]>("settings.json")) {
-  Deno.test(`the settings of ${release} keep their names, values and defaults`, async () => {
-    await using directory = await TempDir.create();
-    const path = directory.at("virtxd.toml");
-    for (const { key, flag, variable, values, default: preset } of settings) {
-      const effective = async (args: readonly string[], env: Record<string, string> = {}, file = "") => {
-        const request = parseServeArguments(args);
-        assert.ok(request.kind === "serve", args.join(" "));
-        await Deno.writeTextFile(path, file);
-        const text = describeConfig(await loadConfig(request.flags, env, path));
-        return new RegExp(`^${key} = (.*?) +#`, "m").exec(text)?.[1];
-      };
-      // The unauthenticated default listener was closed on purpose.
-      assert.equal(await effective([]), release === FIRST_RELEASE && key === "listen" ? "[]" : preset, key);
-      for (const [text, toml] of Object.entries(values)) {
-        const shown = toml.replace('"0ms"', '"0s"');
-        assert.equal(await effective(toml === "true" ? [flag] : [flag, text]), shown, flag);
-        assert.equal(await effective([], { [variable]: text }), shown, variable);
-        assert.equal(await effective([], {}, `${key} = ${toml}`), shown, key);
-      }
+    if (await effective([]) === undefined) {
+      gone.push(`${key} is gone`);
+      continue;
     }
-  });
-}
+    assert.equal(await effective([]), preset, key);
+    for (const [text, toml] of Object.entries(values)) {
+      const shown = toml.replace('"0ms"', '"0s"');
+      assert.equal(await effective(toml === "true" ? [flag] : [flag, text]), shown, flag);
+      assert.equal(await effective([], { [variable]: text }), shown, variable);
+      assert.equal(await effective([], {}, `${key} = ${toml}`), shown, key);
+    }
+  }
+  assert.deepEqual(gone, ACCEPTED_DIFFERENCES.settings);
+});
 
 Deno.test("outputs may gain fields, last columns and labels, but lose or change none", () => {
   const metric = (labels: string) => `# HELP up Text\n# TYPE up gauge\nup{${labels}} 1\n`;
@@ -97,15 +105,4 @@ Deno.test("outputs may gain fields, last columns and labels, but lose or change 
   }
   assert.deepEqual(lostValues([{ a: 1 }], [{ a: 1, b: 2 }]), []);
   assert.deepEqual(lostValues([{ a: 1 }], [{ a: 2 }]), ["$.0.a is 2 instead of 1"]);
-});
-
-Deno.test("a later session stands in for an earlier one only if it checks all of it", () => {
-  const list = { line: "list", code: 0, shape: ["$.a", "$.b: number"] }, get = { ...list, line: "get" };
-  assert.ok(covers([{ ...list, shape: ["$.a: string", "$.b: number", "$.c"] }, get], [list]));
-  const lacking = [["$.a"], ["$.a", "$.b: string"], ["$.ab", "$.b: number"]];
-  for (
-    const later of [[], [get, list], [{ ...list, code: 1 }], ...lacking.map((shape) => [{ ...list, shape }])]
-  ) {
-    assert.ok(!covers(later, [list]), JSON.stringify(later));
-  }
 });

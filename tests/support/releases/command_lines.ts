@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { existsSync } from "node:fs";
 import type { Catalogue, Command, Flag } from "../../../lib/cli/core/command.ts";
 import type { Alias } from "../../../lib/cli/parse/aliases.ts";
 import { parse } from "../../../lib/cli/parse/parse.ts";
@@ -20,39 +19,45 @@ export interface CommandLines {
 
 /** Reads the command tables in the source directory of a release. */
 export async function recordCommandLines(source: string, executable: string): Promise<CommandLines> {
-  // The second path is that of the first release.
-  const load = (...paths: string[]) =>
-    import(paths.map((path) => `${source}/lib/cli/${path}`).find(existsSync) ?? paths.join());
-  const table = await load("commands/catalogue.ts", "commands/table.ts");
-  const catalogue = table.catalogueOf?.((await load("../features/cli.ts")).CLI_FEATURES) ?? table.CATALOGUE;
-  const commands: readonly Command[] = catalogue?.all ?? table.allCommands();
-  const aliases: readonly Alias[] = (await load("parse/aliases.ts", "commands/aliases.ts")).ALIASES;
-  const parser = await load("parse/parse.ts", "parse.ts");
+  const load = (path: string) => import(`${source}/lib/cli/${path}`);
+  const { CLI_FEATURES } = await load("../features/cli.ts");
+  const catalogue: Catalogue = (await load("commands/catalogue.ts")).catalogueOf(CLI_FEATURES);
+  const aliases: readonly Alias[] = (await load("parse/aliases.ts")).ALIASES;
+  const parser = await load("parse/parse.ts");
   const isAccepted = (line: string) => parser.parse(line.split(" "), catalogue).kind === "run";
   return {
-    client: Object.fromEntries(commands.flatMap(formsOf)),
+    client: Object.fromEntries(catalogue.all.flatMap(formsOf)),
     common: (await load("commands/common.ts")).COMMON_FLAGS.flatMap(spellingsOf),
     aliases: aliases.flatMap(({ from, flags }) =>
       ["", ...Object.keys(flags)].flatMap((flag) =>
         ["", " 1", " 1 1"].map((rest) => [...from, flag].join(" ").trim() + rest).find(isAccepted) ?? []
       )
     ),
-    setup: existsSync(`${source}/lib/setup`) ? await setupLines(source, executable) : [],
-    exitCodes: (await load("core/exit_code.ts", "exit_code.ts")).ExitCode,
+    setup: await setupLines(source, executable),
+    exitCodes: (await load("core/exit_code.ts")).ExitCode,
   };
 }
 
-/** The recorded client command lines that a catalogue refuses, or whose values it drops. */
+/**
+ * The recorded client command lines that a catalogue refuses, or whose values it drops. A common flag that
+ * all commands refuse is listed once, by itself.
+ */
 export function brokenLines({ client, common, aliases }: CommandLines, catalogue: Catalogue): string[] {
-  const lines = Object.entries(client).flatMap(([command, endings]) =>
-    ["", ...endings, ...common].map((ending) => `${command} ${ending}`.trim())
-  );
-  return [...lines, ...aliases].filter((line) => {
+  const isBroken = (line: string): boolean => {
     const request = parse(line.split(" "), catalogue);
     if (request.kind !== "run") return request.kind !== "help" || !/ (-h|--help)$/.test(line);
     const isRepeated = / (--\S+) \1$/.test(line);
     return isRepeated && !request.command.flags?.some(({ name }) => request.input.count(name) === 2);
+  };
+  const commands = Object.keys(client);
+  const own = Object.entries(client).flatMap(([command, endings]) =>
+    ["", ...endings].map((ending) => `${command} ${ending}`.trim())
+  );
+  const ofCommonFlags = common.flatMap((flag) => {
+    const broken = commands.map((command) => `${command} ${flag}`).filter(isBroken);
+    return broken.length === commands.length ? [flag] : broken;
   });
+  return [...[...own, ...aliases].filter(isBroken), ...ofCommonFlags];
 }
 
 function formsOf({ path, arguments: all = [], flags = [] }: Command): [string, string[]][] {
@@ -69,15 +74,14 @@ function formsOf({ path, arguments: all = [], flags = [] }: Command): [string, s
 }
 
 function spellingsOf(
-  { name, short, formerly = [], value, choices, synonyms, numbers, repeat }: Flag,
+  { name, short, value, choices, synonyms, numbers, repeat }: Flag,
 ): string[] {
   const values = value === undefined
     ? [""]
     : [...choices ?? ["x"], ...synonyms?.keys() ?? [], ...numbers ? ["1"] : []].map((one) => `=${one}`);
-  const others = [...short ? [`-${short}`] : [], ...formerly.map((old) => `--${old}`)];
   return [
     ...values.map((one) => `--${name}${one}`),
-    ...others.map((flag) => flag + values[0]),
+    ...short ? [`-${short}${values[0]}`] : [],
     ...repeat ? [`--${name}${values[0]} --${name}${values[0]}`] : [],
   ];
 }

@@ -1,9 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/**
- * Calls whose outcome differs between releases, on one host. Where a value matters, grep turns it into an
- * exit code. Add a line for every behaviour that --compat restores. Only a rolling reboot has none, since it
- * needs several hosts: see reboot_interrupt_test.ts.
- */
+/** Calls of scoped tokens and scripts, on one host. Where a value matters, grep turns it into an exit code. */
 
 const SMALL = "--memory 64MiB --cpu-model maximum";
 const TEAM = "VIRTX_CONFIG=$PWD/team/config.toml virtx";
@@ -21,7 +17,13 @@ function install(): string {
     `--json '${JSON.stringify({ vmdef })}'`;
 }
 
-const SNAPSHOT_UNDER_QUOTA = `${TEAM} snapshot create team-db first -q`;
+const DB = "name: db\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\n";
+
+/** Signs in with a new token, and leaves the shell with its profile. */
+export function signIn(name: string, flags: string): string {
+  return `virtx token create ${name} ${flags} > ${name}.token 2> told; export VIRTX_CONFIG=$PWD/${name}/config.toml; ` +
+    `virtx login virt1 $(grep -om1 -e '--fingerprint [^ ]*' told) < ${name}.token`;
+}
 
 /** A day of a team with a scoped token, and then calls of an administrator's script. */
 export const DAY_LINES: readonly string[] = `
@@ -47,42 +49,13 @@ virtx vm import-ova /vms/ds/web.ova --net bridge=br0 --dry-run -o json > importe
 grep 52:54:00:00:00:07 imported
 grep e1000 imported
 ${TEAM} vm create --name team-db ${SMALL} --disk size=1MiB -q
-${SNAPSHOT_UNDER_QUOTA}
-`.trim().split("\n");
-
-const DB = "name: db\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\n";
-const REBUILD =
-  `virtx vm delete db --storage --yes -q && virtx apply shop.yaml -o json | grep '"action": "create"'`;
-const ONE_FILE_OF_STACK = `printf '${DB}cpus: 2\\n' > db.yaml; virtx apply db.yaml -q`;
-
-/** Lines that failed in a release, and have to succeed today without --compat. */
-export const SUCCEEDING_TODAY: Readonly<Record<string, readonly string[]>> = {
-  "0.3.0": [SNAPSHOT_UNDER_QUOTA],
-  "0.4.0": [REBUILD, ONE_FILE_OF_STACK],
-};
-
-/** Signs in with a new token, and leaves the shell with its profile. */
-export function signIn(name: string, flags: string): string {
-  return `virtx token create ${name} ${flags} > ${name}.token 2> told; export VIRTX_CONFIG=$PWD/${name}/config.toml; ` +
-    `virtx login virt1 $(grep -om1 -e '--fingerprint [^ ]*' told) < ${name}.token`;
-}
-
-/** Since 0.3.0. The last two work without --compat, although these tokens may not list every kind. */
-export const APPLY_LINES: readonly string[] = `
+${TEAM} snapshot create team-db first -q
 printf 'kind: stack\\nname: shop\\n---\\n${DB}' > shop.yaml; virtx apply shop.yaml -q
-${REBUILD}
-${ONE_FILE_OF_STACK}
-${signIn("watch", "--role viewer")} && VIRTX_COMPAT=none virtx export | grep 'name: db'
-${signIn("here", "--role operator --host virt1")} && VIRTX_COMPAT=none virtx apply shop.yaml --prune --yes -q
-`.trim().split("\n");
-
-/** What 0.3.0 refused although it is harmless. It has to work without --compat. */
-export const HARMLESS_LINES: readonly string[] = [
-  `VIRTX_COMPAT=none virtx vm create --name keyless ${SMALL} --disk size=1MiB --ssh-key empty.pub --dry-run -q`,
-];
-
-/** Since 0.5.0: a pipeline without a login, granted networks, and a restore by apply. */
-export const FIFTH_DAY_LINES: readonly string[] = `
+virtx vm delete db --storage --yes -q && virtx apply shop.yaml -o json | grep '"action": "create"'
+printf '${DB}cpus: 2\\n' > db.yaml; virtx apply db.yaml -q
+${signIn("watch", "--role viewer")} && virtx export | grep 'name: db'
+${signIn("here", "--role operator --host virt1")} && virtx apply shop.yaml --prune --yes -q
+virtx vm create --name keyless ${SMALL} --disk size=1MiB --ssh-key empty.pub --dry-run -q
 VIRTX_TOKEN=$(cat token) VIRTX_CA_CERT=/var/lib/virtxd/pki/trusted.pem virtx whoami --server virt1 -o json
 ${TEAM} vm list --all-profiles -o json
 virtx token update team --net bridge=br0,vlan=20 -q
@@ -90,6 +63,3 @@ ${TEAM} vm update team-db --net bridge=br0 -q
 virtx trash empty --all --yes -q && virtx vm delete db --storage --yes -q
 virtx apply shop.yaml --restore -o json | grep '"action": "restore"'
 `.trim().split("\n");
-
-/** Needless refusals that are lifted, whatever the switch. A backup now counts towards a disk quota. */
-export const LIFTED_REFUSALS: readonly string[] = [`${TEAM} vm backup team-web -q`];

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { CommandOutput } from "../../../scripts/command.ts";
 import { Deadline } from "../../../scripts/deadline.ts";
+import { EXECUTABLE } from "../../../scripts/executable.ts";
 import { stderr } from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { CliHost, DESK } from "../../lab/support/cli_host.ts";
@@ -8,27 +9,11 @@ import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { TwoSites } from "../../lab/support/two_sites.ts";
-import { APPLY_LINES, DAY_LINES, FIFTH_DAY_LINES, HARMLESS_LINES } from "./day_lines.ts";
-import { FIRST_RELEASE, isSince, recordings } from "./recordings.ts";
-import {
-  COMMON_LINES,
-  FIFTH_LINES,
-  FIRST_LINES,
-  FOURTH_LINES,
-  LATER_LINES,
-  SEVENTH_LINES,
-  SIXTH_LINES,
-  THIRD_LINES,
-} from "./session_lines.ts";
+import { DAY_LINES } from "./day_lines.ts";
+import { recording } from "./recordings.ts";
+import { SESSION_LINES } from "./session_lines.ts";
 import { shapeOf } from "./shape.ts";
-import {
-  AT_B,
-  FIFTH_SITE_LINES,
-  HANDED_OVER,
-  SEVENTH_SITE_LINES,
-  SITE_LINES,
-  SIXTH_SITE_LINES,
-} from "./site_lines.ts";
+import { AT_B, HANDED_OVER, SITE_LINES } from "./site_lines.ts";
 import { TEAM_LINES } from "./team_lines.ts";
 
 /** A shell line, with the exit code and the shape of the output that a release gave. */
@@ -44,7 +29,10 @@ interface Desk {
   readonly cluster: { agreed(): Promise<unknown> };
 }
 
-/** Two clusters of one host each, which have nobody to agree with. */
+/** A cluster of one host has nobody to agree with. */
+const ALONE: Desk["cluster"] = { agreed: () => Promise.resolve() };
+
+/** Two clusters of one host each. */
 export function deskOf(sites: Pick<TwoSites, "desk">): Desk {
   return {
     sh: async (line) => {
@@ -56,12 +44,12 @@ export function deskOf(sites: Pick<TwoSites, "desk">): Desk {
       }
       return output;
     },
-    cluster: { agreed: () => Promise.resolve() },
+    cluster: ALONE,
   };
 }
 
 /** Daemon flags for a session, so that statistics arrive soon. */
-export const SESSION_FLAGS: readonly string[] = ["--sample-interval", "1s"];
+const SESSION_FLAGS: readonly string[] = ["--sample-interval", "1s"];
 
 /** Lines that only read. Their output can lag behind a change, by gossip or sampling. */
 const READS =
@@ -73,85 +61,71 @@ function isImplied(fact: string, facts: readonly string[]): boolean {
   return facts.some((other) => other.startsWith(`${fact}: `));
 }
 
-/** Runs the session with the executable of a release, on a new lab. */
-export async function recordSession(release: string, executable: string): Promise<Exchange[]> {
-  const isFirst = release === FIRST_RELEASE;
-  await using lab = await TestLab.up({ hosts: 2, certified: !isFirst, sanlock: !isFirst });
-  await using cluster = await LabCluster.start(lab, { executable, args: SESSION_FLAGS });
-  if (!isFirst) await untilJoined(cluster);
-  return await record(await CliHost.set(cluster), [
-    ...COMMON_LINES,
-    ...isFirst ? FIRST_LINES : LATER_LINES,
-    ...isSince(release, "0.3.0") ? THIRD_LINES : [],
-    ...isSince(release, "0.4.0") ? FOURTH_LINES : [],
-    ...isSince(release, "0.5.0") ? FIFTH_LINES : [],
-    ...isSince(release, "0.6.0") ? SIXTH_LINES : [],
-    ...isSince(release, "0.7.0") ? SEVENTH_LINES : [],
-  ], previous(release, "session.json"));
+/** Shell lines that are recorded of a release, and the lab that they run on. */
+export interface Script {
+  /** Of its recording, without ".json". */
+  readonly name: "session" | "sites" | "day" | "teams";
+  readonly lines: readonly string[];
+  /** How long an output may take to settle after a change. */
+  readonly settleMs: number;
+  start(held: AsyncDisposableStack, executable: string): Promise<Desk>;
 }
 
-/** Runs the lines of replication with the executable of a release, on a new lab. */
-export async function recordSites(release: string, executable: string): Promise<Exchange[]> {
-  await using sites = await TwoSites.up(2, { executable });
-  const lines = [
-    ...SITE_LINES,
-    ...isSince(release, "0.5.0") ? FIFTH_SITE_LINES : [],
-    ...isSince(release, "0.6.0") ? SIXTH_SITE_LINES : [],
-    ...isSince(release, "0.7.0") ? SEVENTH_SITE_LINES : [],
-  ];
-  return await record(deskOf(sites), lines, previous(release, "sites.json"));
+export const SCRIPTS: readonly Script[] = [
+  { name: "session", lines: SESSION_LINES, settleMs: 2_500, start: twoHosts },
+  { name: "sites", lines: SITE_LINES, settleMs: 2_500, start: twoSites },
+  { name: "day", lines: DAY_LINES, settleMs: 0, start: oneHost },
+  { name: "teams", lines: TEAM_LINES, settleMs: 0, start: oneHost },
+];
+
+async function twoHosts(held: AsyncDisposableStack, executable: string): Promise<Desk> {
+  const lab = held.use(await TestLab.up({ hosts: 2, sanlock: true }));
+  const cluster = held.use(await LabCluster.start(lab, { executable, args: SESSION_FLAGS }));
+  await untilJoined(cluster);
+  return await CliHost.set(cluster);
 }
 
-/** Runs the lines of day_lines.ts with the executable of a release, on a new lab. */
-export async function recordDay(release: string, executable: string): Promise<Exchange[]> {
-  await using lab = await TestLab.up({ hosts: 1, certified: true });
-  await using cluster = await LabCluster.start(lab, { executable });
-  const lines = [
-    ...DAY_LINES,
-    ...isSince(release, "0.3.0") ? APPLY_LINES : [],
-    ...release === "0.3.0" ? [] : HARMLESS_LINES,
-    ...isSince(release, "0.5.0") ? FIFTH_DAY_LINES : [],
-  ];
-  return await record(await CliHost.set(cluster), lines, [], 0);
+async function twoSites(held: AsyncDisposableStack, executable: string): Promise<Desk> {
+  return deskOf(held.use(await TwoSites.up(2, { executable })));
 }
 
-/** Runs the lines of team_lines.ts with the executable of a release, on a new lab. */
-export async function recordTeams(executable: string): Promise<Exchange[]> {
-  await using lab = await TestLab.up({ hosts: 1, certified: true });
-  await using cluster = await LabCluster.start(lab, { executable });
-  return await record(await CliHost.set(cluster), TEAM_LINES, [], 0);
-}
-
-/** The recording that the one of a release should cover. That of the first release is always replayed. */
-function previous(release: string, file: string): readonly Exchange[] {
-  const isEarlier = (other: string): boolean => other !== FIRST_RELEASE && !isSince(other, release);
-  return recordings<readonly Exchange[]>(file).findLast(([other]) => isEarlier(other))?.[1] ?? [];
+async function oneHost(held: AsyncDisposableStack, executable: string): Promise<Desk> {
+  const lab = held.use(await TestLab.up({ hosts: 1 }));
+  const desk = await CliHost.set(held.use(await LabCluster.start(lab, { executable })));
+  return { sh: (line) => desk.sh(line), cluster: ALONE };
 }
 
 /** What a program would miss in an output. */
 function missing({ line, code, shape }: Exchange, now: CommandOutput): string[] {
-  if (now.code !== code) {
-    return [`${line}: exits with ${now.code} instead of ${code}: ${now.stderr}${now.stdout}`];
-  }
+  if (now.code !== code) return [`${line}: exits with ${now.code} instead of ${code}`];
   const facts = new Set(shapeOf(now.stdout));
   return shape.filter((fact) => !facts.has(fact)).map((fact) => `${line}: lacks ${fact}`);
 }
 
-/** Runs a recorded line. One that only reads is repeated for up to `lagMs`, until nothing is missing. */
-async function rerun(desk: Desk, exchange: Exchange, lagMs: number, prelude = ""): Promise<CommandOutput> {
+/** Runs a recorded line. One that only reads is repeated for up to `lagMs`, until only `accepted` is missing. */
+async function rerun(
+  desk: Desk,
+  exchange: Exchange,
+  lagMs: number,
+  accepted: readonly string[] = [],
+): Promise<CommandOutput> {
   const deadline = new Deadline(READS.test(exchange.line) ? lagMs : 0);
   for (;; await sleep(500)) {
-    const now = await desk.sh(prelude + exchange.line);
-    if (missing(exchange, now).length === 0 || deadline.remainingMs <= 0) return now;
+    const now = await desk.sh(exchange.line);
+    if (missing(exchange, now).every((lack) => accepted.includes(lack)) || deadline.remainingMs <= 0) {
+      return now;
+    }
   }
 }
 
-async function record(
-  desk: Desk,
-  lines: readonly string[],
-  earlier: readonly Exchange[],
-  settleMs = 2_500,
+/** Runs a script with the executable of a release, on a new lab. */
+export async function record(
+  { name, lines, settleMs, start }: Script,
+  executable: string,
 ): Promise<Exchange[]> {
+  await using held = new AsyncDisposableStack();
+  const desk = await start(held, executable);
+  const earlier = settleMs > 0 ? recording<readonly Exchange[]>(`${name}.json`) : [];
   const session: Exchange[] = [];
   for (const [at, line] of lines.entries()) {
     await outwaitNightlyJobs(line);
@@ -170,15 +144,6 @@ async function record(
   return session;
 }
 
-/** Whether a replay of `later` runs the lines of `earlier` first, and checks all that it promises. */
-export function covers(later: readonly Exchange[], earlier: readonly Exchange[]): boolean {
-  return earlier.every(({ line, code, shape }, at) => {
-    const again = later[at];
-    return again?.line === line && again.code === code &&
-      shape.every((fact) => again.shape.includes(fact) || isImplied(fact, again.shape));
-  });
-}
-
 /** The recorded jobs run at 2:30, and would then block the lines that change their VMs. */
 async function outwaitNightlyJobs(line: string): Promise<void> {
   if (!line.includes("--schedule 2:30")) return;
@@ -187,16 +152,23 @@ async function outwaitNightlyJobs(line: string): Promise<void> {
 }
 
 /**
- * Runs a recorded session again, and returns what a program would miss.
- * @param prelude shell commands before each line
+ * Runs the previous release's recording of a script with this version, and returns what a program would miss.
+ * @param accepted differences that are not waited out
  */
-export async function replay(desk: Desk, session: readonly Exchange[], prelude = ""): Promise<string[]> {
+export async function replay({ name, start }: Script, accepted: readonly string[]): Promise<string[]> {
+  await using held = new AsyncDisposableStack();
+  const desk = await start(held, EXECUTABLE);
   const breaks: string[] = [];
-  for (const exchange of session) {
+  let lagMs = LAG_MS;
+  for (const exchange of recording<readonly Exchange[]>(`${name}.json`)) {
     await outwaitNightlyJobs(exchange.line);
     await desk.cluster.agreed();
-    const now = await rerun(desk, exchange, breaks.length === 0 ? LAG_MS : 0, prelude);
-    breaks.push(...missing(exchange, now));
+    const now = await rerun(desk, exchange, lagMs, accepted);
+    const lacks = missing(exchange, now);
+    breaks.push(...lacks);
+    if (lacks.every((lack) => accepted.includes(lack))) continue;
+    stderr.write(`${exchange.line}\n${now.stderr}${now.stdout.slice(0, 2_000)}`);
+    lagMs = 0; // the test has failed, and later lines may never match
   }
   return breaks;
 }

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The shell lines that are recorded of a release, on the first of two hosts. Add lines for new commands. */
+import { PREVIOUS_VERSION } from "../../../lib/model/cluster/previous_release.ts";
 import { ADA, ENROL, logIn, passcode, PASSWORD, recoveryCode } from "./account_lines.ts";
 
 export const SMALL = "--memory 64MiB --cpu-model maximum";
@@ -17,8 +18,23 @@ function post(disk: string): string {
   return `${CURL} --fail-with-body localhost/vms --json '${JSON.stringify({ vmdef })}'`;
 }
 
-/** Commands that every release has. */
-export const COMMON_LINES: readonly string[] = `
+/** Writes a VM of Proxmox named "mail", with the pattern 12 on its disk, and plan.yaml to import it. */
+export const PROXMOX_FILES = [
+  "mkdir /vms/ds/pve",
+  "head -c 1M /dev/zero | tr '\\0' '\\14' > /vms/ds/pve/vm-100-disk-0.raw",
+  "printf 'name: mail\\nmemory: 64\\nvirtio0: local:100/vm-100-disk-0.raw\\n' > /vms/ds/pve/100.conf",
+  "echo '{source: /vms/ds/pve, vms: [{name: mail, id: 100.conf, host: virt1, cpu_model: maximum, start: false, live: false}]}' > plan.yaml",
+].join(" && ");
+
+/** Ada's second authenticator key. */
+const NEW_SEED = "RECORDED".repeat(4);
+
+/**
+ * No vSphere, S3, NFS or mail server listens, and no guest has an address, so those calls only have exit
+ * codes. Problems and bottlenecks depend on the machine and its load, so grep picks what does not. Commands
+ * that need a second cluster are in site_lines.ts.
+ */
+export const SESSION_LINES: readonly string[] = `
 virtx version -o json
 virtx host list -o json
 virtx host list
@@ -65,17 +81,6 @@ ${post("api")}
 ${post("other")}
 virtx vm create --name api ${SMALL} --disk path=/vms/ds/third.qcow2,size=1MiB -o json
 virtx vm delete web1 --storage --yes -o json
-`.trim().split("\n");
-
-/** Values that only the first release has. */
-export const FIRST_LINES: readonly string[] = `
-virtx vm create --name placed ${SMALL} --disk size=1MiB -q && virtx vm get placed -o 'template={host}' | grep -x virt1
-virtx operation list --vm placed | grep -w VmCreate
-virtx vm delete --selector runstate=poweroff --storage --yes -o json
-`.trim().split("\n");
-
-/** Commands since 0.2.0. */
-export const LATER_LINES: readonly string[] = `
 virtx vm create --name db1 --host virt1 ${SMALL} --disk size=1MiB --net bridge=br0 -o json
 virtx snapshot create db1 first --description text -o json
 virtx snapshot list db1 -o json
@@ -143,10 +148,6 @@ virtx vm get db1 --migration -o json
 virtx vm stop db1 --force --force -o json
 virtx backup delete db1 --all --yes -o json
 virtx vm delete --selector state=poweroff --storage --now --yes -o json
-`.trim().split("\n");
-
-/** Commands since 0.3.0. */
-export const THIRD_LINES: readonly string[] = `
 virtx network create lan --no-nat -o json
 virtx firewall create web --in tcp:80 -o json
 virtx firewall update web --out any --tag team=blue -o json
@@ -178,10 +179,6 @@ virtx apply files -o json
 virtx vm delete app --storage --now --yes -o json
 virtx firewall delete web -o json
 virtx network delete lan -o json
-`.trim().split("\n");
-
-/** Commands since 0.4.0. Those that need a second cluster are in site_lines.ts. */
-export const FOURTH_LINES: readonly string[] = `
 virtx network create nat -o json
 virtx vm create --name shop --host virt1 ${SMALL} --disk size=1MiB,name=system --net nat --custom team=green -o json
 virtx network forward create nat tcp:20443 shop -o json
@@ -247,18 +244,6 @@ virtx provider install -o json
 virtx remote invite spare --address 127.0.0.1:9 -o json
 virtx remote update spare --quota 1GiB -o json
 virtx remote delete spare -o json
-`.trim().split("\n");
-
-/** Writes a VM of Proxmox named "mail", with the pattern 12 on its disk, and plan.yaml to import it. */
-export const PROXMOX_FILES = [
-  "mkdir /vms/ds/pve",
-  "head -c 1M /dev/zero | tr '\\0' '\\14' > /vms/ds/pve/vm-100-disk-0.raw",
-  "printf 'name: mail\\nmemory: 64\\nvirtio0: local:100/vm-100-disk-0.raw\\n' > /vms/ds/pve/100.conf",
-  "echo '{source: /vms/ds/pve, vms: [{name: mail, id: 100.conf, host: virt1, cpu_model: maximum, start: false, live: false}]}' > plan.yaml",
-].join(" && ");
-
-/** Commands since 0.5.0. No vSphere listens, so a login only has its exit code. */
-export const FIFTH_LINES: readonly string[] = `
 virtx vm create --name wiki --host virt1 ${SMALL} --disk size=1MiB --disk size=1MiB,name=data,keep=yes --user-data user-data.yaml -o json
 virtx vm create --name blog --host virt1 ${SMALL} --disk size=1MiB -q
 virtx vm tag wiki blog --set env=prod --remove trial -o json
@@ -290,13 +275,6 @@ virtx import login https://127.0.0.1:9 --user mover --file password
 virtx import logout https://127.0.0.1:9
 virtx support-bundle support.tar.gz --host virt1 -o json
 mkdir -p /var/lib/libvirt/images && virtx storage adopt /var/lib/libvirt/images --host virt1 --yes -o json
-`.trim().split("\n");
-
-/**
- * Commands since 0.6.0. No guest has an address and no S3 listens, so those calls only have exit codes.
- * Problems and bottlenecks depend on the machine and its load, so grep picks what does not.
- */
-export const SIXTH_LINES: readonly string[] = `
 virtx vm create --name crm --host virt1 ${SMALL} --cpus cores=1,threads=2 --disk size=1MiB --disk size=1MiB,name=swap,skip-backup=yes --net bridge=br0 --fs-freeze no --tag app=sales -o json
 virtx vm create --name erp --host virt1 ${SMALL} --machine pc --disk size=1MiB,bus=ide --tag app=sales -q
 virtx vm update --selector app=sales --description invoices -o json
@@ -368,13 +346,6 @@ virtx report --html report.html && grep -q crm report.html
 virtx user delete ada -o json
 virtx team delete sales
 virtx team delete spare -o json
-`.trim().split("\n");
-
-/** Ada's second authenticator key. */
-const NEW_SEED = "RECORDED".repeat(4);
-
-/** Commands since 0.7.0. No NFS or mail server listens, so those calls only have exit codes. */
-export const SEVENTH_LINES: readonly string[] = `
 virtx vm create --name hr --host virt1 ${SMALL} --disk size=1MiB --net bridge=br0 -q
 virtx vm start hr --check -o json
 virtx vm delete hr --check -o json
@@ -407,7 +378,7 @@ virtx user logout ada -o json
 virtx user logout --all -o json
 virtx user disable ada -o json
 virtx user get ada -o json
-virtxd uninstall --downgrade 0.6.0 --dry-run
+virtxd uninstall --downgrade ${PREVIOUS_VERSION} --dry-run
 virtx user enable ada -o json
 virtx user reset ada --keep-second-factor -o json
 virtx user policy --reauthentication yes --strict-codes yes --sso-second-factor mfa -o json

@@ -15,7 +15,11 @@ export function untilCopied(vm: string): string {
   return `until virtx replica get ${vm} -o json | grep '"state": "ok"'; do sleep 1; done`;
 }
 
-/** Since 0.4.0, on two paired clusters, "a" and "b". */
+/**
+ * On two paired clusters, "a" and "b". A vault cannot be shared, so "b" only becomes one after that has
+ * ended. A few calls are here because the session's networks have no agent, or because all hosts of a cluster
+ * have to mount a pool.
+ */
 export const SITE_LINES: readonly string[] = `
 virtx vm create --name web ${SMALL} --disk size=1MiB -q
 virtx vm replicate web --to b --every 1d -o json
@@ -36,10 +40,6 @@ virtx vm start web ${AT_B}
 virtx replica failback web --yes -o json ${AT_B}
 ${untilCopied("web")}
 virtx replica delete web --yes -o json
-`.trim().split("\n");
-
-/** Since 0.5.0. The last two would fail in the session, whose networks have no agent. */
-export const FIFTH_SITE_LINES: readonly string[] = `
 virtx remote update b --bandwidth 100MiB -o json
 virtx vm create --name db ${SMALL} --disk size=1MiB -q && virtx vm replicate db --to b --every 1d --verify 7d -q
 ${untilCopied("db")}
@@ -54,13 +54,6 @@ virtx vm release db --yes
 virtx vm release db --force --yes -o json
 virtx firewall disconnect -o json
 virtx cluster test --host virt1 --pool /vms --cpu-model maximum -o json
-`.trim().split("\n");
-
-/**
- * Since 0.6.0. A vault cannot be shared, so "b" only becomes one after that has ended. The pool is here
- * because all hosts of a cluster have to mount it.
- */
-export const SIXTH_SITE_LINES: readonly string[] = `
 virtx remote update a --share operator --accept-memory yes -o json ${AT_B}
 virtx remote overview -o json
 virtx remote overview
@@ -103,10 +96,6 @@ mkdir /vms/safe && mount --mkdir --bind /vms/safe /vms/ds/safe && virtx storage 
 virtx storage get safe -o json
 virtx vm update books --disk size=1MiB,pool=safe
 virtx storage add safe --no-backups-only -o json
-`.trim().split("\n");
-
-/** Since 0.7.0. */
-export const SEVENTH_SITE_LINES: readonly string[] = `
 virtx remote update a --trash 0 -q ${AT_B}
 virtx vm create --name mover ${SMALL} --disk size=1MiB --net bridge=br0 -q
 virtx vm switchover mover --to b --net br0=bridge:br0 --check -o json

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { SYSTEMCTL } from "../../../scripts/lab/bare_install.ts";
 import { skewedClock } from "../../../scripts/lab/faults/clock.ts";
+import type { LabHost } from "../../../scripts/lab/host.ts";
 import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { startLabNas } from "../../lab/support/lab_nas.ts";
@@ -8,7 +9,6 @@ import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { IMAGES, OldHost, POOL } from "../../lab/support/old_host.ts";
 import { ADA, ENROL, logIn, recoveryCode } from "./account_lines.ts";
-import { isSince } from "./recordings.ts";
 import { deskOf } from "./session.ts";
 import { PROXMOX_FILES } from "./session_lines.ts";
 import { AT_B, HANDED_OVER, untilCopied, VAULT_INVITATION } from "./site_lines.ts";
@@ -34,6 +34,23 @@ has() { qemu-io -f qcow2 -r -c "read -P $3 $(($2 * 64))k 64k" "$(disk "$1" $4)";
 const INIT = `virtxd init --force --no-watchdog &&
 until virtx host get $(hostname) -o template={lockid} | grep -v ^0; do sleep 2; done`;
 
+/** Prints the ID of the attached disk whose path has this part. */
+export function diskId(part: string): string {
+  return `virtx vm disks -o 'template={path} {id}' | grep -Po '${part}\\S* \\K.+'`;
+}
+
+const BACKUP_POOL = "/vms/ds/safe";
+const MOUNT_BACKUP_POOL = `mount --mkdir --bind /vms/safe ${BACKUP_POOL}`;
+const ON_REQUEST = "--every none --test none";
+
+export const ADD_SPARE_BRIDGE = "ip link add spare type bridge && ip link set spare up";
+export const NAS_UNIT = "/etc/systemd/system/vms-ds-filer.mount";
+
+/**
+ * The live restore of "streamed" stays unfinished, because its disk is in the trash. Each cluster is a vault
+ * of the other. "owed" cannot start again without its bridge, and nothing listens for the NAS. The cordon
+ * comes last, because it refuses new VMs.
+ */
 const SETUP: readonly string[] = `
 ${CREATE} layered --net bridge=br0 --custom team=blue --description 'Zürich <&>'
 put layered 0 1 && virtx snapshot create layered one
@@ -76,10 +93,6 @@ virtx vm delete secure --storage --yes
 ${CREATE} sent --custom tier=gold && put sent 0 10 && virtx vm replicate -l tier=gold --to b --every 1d
 until virtx snapshot list named -o name | grep .; do sleep 2; done
 until [ $(virtx replica list -o json | grep -c '"state": "ok"') = 2 ]; do sleep 2; done
-`.trim().split("\n");
-
-/** Since 0.5.0. The live restore of "streamed" stays unfinished, because its disk is in the trash. */
-const FIFTH_SETUP: readonly string[] = `
 virtx host set virt1 --memory-reserve 64MiB --memory-overcommit 1.5
 virtx token create granted --role operator --vms 'wired*' --net lan --firewall web --file-restore yes -q > granted.token
 virtx network create dmz --subnet 10.77.0.0/24 --nat-address 192.0.2.7
@@ -109,19 +122,6 @@ virtx remote update b --bandwidth 100MiB && virtx replica verify sent
 ${CREATE.replace("size=", "path=/vms/ds/own-place.qcow2,size=")} departed && put departed 0 17
 virtx vm replicate departed --to b --every 1d --verify 7d && ${untilCopied("departed")}
 virtx vm switchover departed --yes && ${untilCopied("departed")}
-`.trim().split("\n");
-
-/** Prints the ID of the attached disk whose path has this part. */
-export function diskId(part: string): string {
-  return `virtx vm disks -o 'template={path} {id}' | grep -Po '${part}\\S* \\K.+'`;
-}
-
-const BACKUP_POOL = "/vms/ds/safe";
-const MOUNT_BACKUP_POOL = `mount --mkdir --bind /vms/safe ${BACKUP_POOL}`;
-const ON_REQUEST = "--every none --test none";
-
-/** Since 0.6.0. Each cluster is a vault of the other. The cordon comes last, because it refuses new VMs. */
-const SIXTH_SETUP: readonly string[] = `
 (cd /vms/.virtxd && rm -df checks && touch checks && ! virtx storage check /vms && rm checks) # a file is in its way
 virtx team create sales --private --net lan --max-vms 2 --max-disk 1GiB
 virtx token create pipeline --role operator --team sales -q > pipeline.token
@@ -134,7 +134,7 @@ ${CREATE} infected --net bridge=br0 --net bridge=br0,link=down --fs-freeze no &&
 mkdir /vms/safe && ${MOUNT_BACKUP_POOL} && virtx storage add safe --backups-only
 ${CREATE} grown --disk size=1MiB,name=swap,skip-backup=yes && put grown 0 31 && virtx vm backup grown --pool safe
 virtx vm update grown --disk path=$(disk grown),size=2MiB && put grown 20 32
-virtx vm backup grown --pool safe $INCREMENTAL | grep 'only the changes' && virtx backup protect grown --note audit
+virtx vm backup grown --pool safe --incremental | grep 'only the changes' && virtx backup protect grown --note audit
 ${CREATE} moved --machine pc --disk size=1MiB,bus=ide && virtx vm export moved > moved.yaml
 virtx vm move-disk moved disk0.qcow2 /vms/ds/elsewhere.qcow2 && put moved 0 33
 ${CREATE} heir --disk size=1MiB,name=data,keep=yes && ${diskId("heir/disk1")} > heir.id
@@ -156,15 +156,7 @@ virtx backup delete vanished --all --yes && virtx backup delete retired --all --
 virtx vault pull berlin && virtx vault accept berlin retired --yes && virtx vault update berlin --address 127.0.0.1:9
 virtx vault invite attic > ${HANDED_OVER}
 virtx vault add munich ${VAULT_INVITATION} ${ON_REQUEST} && virtx vault pull munich --vm saved ${AT_B}
-virtx user policy --second-factor yes && virtx host cordon virt1 --reason retired
-`.trim().split("\n");
-
-export const ADD_SPARE_BRIDGE = "ip link add spare type bridge && ip link set spare up";
-export const NAS_UNIT = "/etc/systemd/system/vms-ds-filer.mount";
-
-/** Since 0.7.0. "owed" cannot start again without its bridge, and nothing listens for the NAS. */
-const SEVENTH_SETUP: readonly string[] = `
-virtx host uncordon virt1
+virtx user policy --second-factor yes
 virtx user invite eve > /dev/null && virtx user disable eve
 virtx user policy --reauthentication yes --sso-second-factor mfa
 virtx notify update ops --remind 2d --summary on && virtx notify add pulse https://127.0.0.1:9/ping --heartbeat 1h
@@ -201,18 +193,12 @@ const LISTINGS: readonly string[] = [
   "virtx quota --of-token hidden -o json",
   "virtx remote list -o json",
   "virtx replica get received -o json",
-];
-
-const FIFTH_LISTINGS: readonly string[] = [
   ...["custom", "wired", "reshaped", "adopted"].map((vm) => `virtx vm export ${vm} --format json`),
   "virtx snapshot list reshaped -o json",
   "virtx storage kept -o json",
   "virtx import list -o json",
   "virtx remote vms -o json",
   "virtx audit --name reshaped --details -o json",
-];
-
-const SIXTH_LISTINGS: readonly string[] = [
   ...["infected", "grown", "moved"].map((vm) => `virtx vm export ${vm} --format json`),
   ...["user", "team", "vault"].map((noun) => `virtx ${noun} list -o json`),
   ...["berlin", "attic"].map((name) => `virtx vault vms ${name} -o json`),
@@ -220,9 +206,6 @@ const SIXTH_LISTINGS: readonly string[] = [
   "virtx user policy -o json",
   "virtx quota --of-team sales -o json",
   "virtx replica get discarded -o json",
-];
-
-const SEVENTH_LISTINGS: readonly string[] = [
   "virtx vm export crashed --format json",
   "virtx snapshot list crashed -o json",
   "virtx backup job get night -o json",
@@ -231,25 +214,17 @@ const SEVENTH_LISTINGS: readonly string[] = [
 /** Fields with prose or its parts, or with what the file system has allocated. */
 const UNSTABLE = /^(why|reason|warnings|error|doubt|alert|\w+_fields|physical|used|space)$/;
 
-const FILES =
-  "vms var/lib/virtxd etc/libvirt/qemu/*.xml run/virtxd/*.operations tmp/desk/*.token tmp/desk/*.sums";
-const FIFTH_FILES = `${IMAGES.slice(1)} etc/systemd/system/*.mount tmp/desk/{blog,plan}.yaml`;
-const SIXTH_FILES = "tmp/desk/{ada*,bob.invited,heir.id,moved.yaml}";
+const FILES: readonly string[] = [
+  "vms var/lib/virtxd etc/libvirt/qemu/*.xml run/virtxd/*.operations etc/systemd/system/*.mount",
+  IMAGES.slice(1),
+  "tmp/desk/{*.token,*.sums,{blog,plan,moved}.yaml,ada*,bob.invited,heir.id}",
+];
 
 /**
  * Sets up a host with the executable of a release, uses it, and writes its files to an archive. A second
  * cluster is only there to replicate VMs and to pull backups, each way.
  */
-export async function recordState(
-  release: string,
-  executable: string,
-  archive: string,
-): Promise<StoredState> {
-  const isSinceFifth = isSince(release, "0.5.0");
-  const isSinceSixth = isSince(release, "0.6.0");
-  const isSinceSeventh = isSince(release, "0.7.0");
-  // 0.6.0 made an increment of a stopped VM without being asked.
-  const incremental = isSinceSeventh ? "--incremental" : "";
+export async function recordState(executable: string, archive: string): Promise<StoredState> {
   await using lab = await TestLab.up({ hosts: 2, sites: 2, bare: true, sanlock: true });
   const initialised = async (n: number): Promise<CliHost> => {
     await lab.host(n).install(executable, "/usr/local/bin/virtxd");
@@ -263,30 +238,17 @@ export async function recordState(
   await remote.must(
     `${PATTERNS}${CREATE} received && put received 0 11 && virtx vm replicate received --to a --every 1d`,
   );
-  if (isSinceFifth) await new OldHost(host).define("adopted", "adopted.img");
+  await new OldHost(host).define("adopted", "adopted.img");
   const sites = deskOf({ desk: (n) => n === 1 ? desk : remote });
-  using nas = isSinceSeventh ? await startLabNas([host], ["/filer"]) : undefined;
-  const variables = `INCREMENTAL=${incremental} NAS=${nas?.address ?? ""}`;
-  const setup = [
-    ...SETUP,
-    ...isSinceFifth ? FIFTH_SETUP : [],
-    ...isSinceSixth ? SIXTH_SETUP : [],
-    ...isSinceSeventh ? SEVENTH_SETUP : [],
-  ];
-  for (const line of setup) {
-    const { code, stdout, stderr } = await sites.sh(variables + PATTERNS + line);
+  using nas = await startLabNas([host], ["/filer"]);
+  for (const line of SETUP) {
+    const { code, stdout, stderr } = await sites.sh(`NAS=${nas.address}${PATTERNS}${line}`);
     if (code !== 0) throw new Error(`${line}: exit code ${code}\n${stderr}${stdout}`);
   }
   await desk.must("virtx remote update b --address 127.0.0.1:9");
   await desk.shows("virtx ha status", /guarded.*stopped/);
   const listings: Record<string, unknown> = {};
-  const listed = [
-    ...LISTINGS,
-    ...isSinceFifth ? FIFTH_LISTINGS : [],
-    ...isSinceSixth ? SIXTH_LISTINGS : [],
-    ...isSinceSeventh ? SEVENTH_LISTINGS : [],
-  ];
-  for (const line of listed) {
+  for (const line of LISTINGS) {
     listings[line] = JSON.parse(
       await desk.must(line),
       (key, value) => UNSTABLE.test(key) ? undefined : value,
@@ -295,14 +257,42 @@ export async function recordState(
   await desk.must(
     "systemctl stop virtxd && sanlock client rem_lockspace -s $(sanlock client gets | cut -d' ' -f2)",
   );
-  if (isSinceFifth) await desk.must(`umount ${POOL}`);
-  if (isSinceSixth) await desk.must(`umount ${BACKUP_POOL}`);
-  if (isSinceSeventh) await desk.must("umount /vms/ds/filer");
-  const files = [FILES, isSinceFifth ? FIFTH_FILES : "", isSinceSixth ? SIXTH_FILES : ""].join(" ");
+  await desk.must(`umount ${POOL} ${BACKUP_POOL} /vms/ds/filer`);
   // The record of the machine is left out, as when a host moves to other hardware.
-  await desk.must(`cd / && tar -czf /tmp/state --sparse --exclude machines ${files}`);
+  await desk.must(`cd / && tar -czf /tmp/state --sparse --exclude machines ${FILES.join(" ")}`);
   await Deno.copyFile(await host.path("/tmp/state"), archive);
   return { hostUuid: host.record.uuid, recordedAt: Date.now(), listings };
+}
+
+/**
+ * Without their times, copies of files in the trash are `foreign`, and kept disks have no owner. The pools
+ * are mounted as their units do at boot. An archive lacks what its release did not have.
+ */
+const AFTER_UNPACKING = `
+for part in vms/ds/.virtxd/trash vms/ds/keeper vms/ds/heir; do
+  if [ -e /$part ]; then tar -xzf /tmp/state -C / $part; fi
+done
+if [ -e ${IMAGES}/adopted.img ]; then mount --bind ${IMAGES} ${POOL}; fi
+if [ -e /vms/safe ]; then ${MOUNT_BACKUP_POOL}; fi`;
+
+export async function unpack(host: LabHost, archive: string): Promise<void> {
+  await host.install(archive, "/tmp/state");
+  await host.exec(["tar", "-xzf", "/tmp/state", "--touch", "-C", "/"]);
+}
+
+/** The environment of a program whose clock goes on from the time of a recording. */
+export function clockAfter(recordedAt: number): Readonly<Record<string, string>> {
+  return skewedClock(recordedAt + 60_000 - Date.now());
+}
+
+/** A strict shell with {@link PATTERNS}, whose clients have a clock of {@link clockAfter}. */
+export function shellWith(
+  desk: CliHost,
+  env: Readonly<Record<string, string>>,
+): (line: string) => Promise<string> {
+  const clock = Object.entries(env).map(([name, value]) => `${name}='${value}'`).join(" ");
+  const programs = ["virtx", "curl", "date"].map((name) => `${name}() { env ${clock} ${name} "$@"; }`);
+  return (line) => desk.must(programs.join("\n") + PATTERNS + line);
 }
 
 /**
@@ -313,7 +303,6 @@ export async function openState(
   held: AsyncDisposableStack,
   { hostUuid, recordedAt }: StoredState,
   archive: string,
-  release: string,
 ): Promise<(line: string) => Promise<string>> {
   const lab = held.use(
     await TestLab.up({
@@ -322,31 +311,15 @@ export async function openState(
       uuids: [hostUuid],
       certified: false, // the archive has the certificates
       prepare: async (host) => {
-        await host.install(archive, "/tmp/state");
-        await host.exec(["tar", "-xzf", "/tmp/state", "--touch", "-C", "/"]);
-        // Without their times, copies of files in the trash are `foreign`, and kept disks have no owner.
-        if (isSince(release, "0.4.0")) {
-          await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/.virtxd/trash"]);
-        }
-        if (isSince(release, "0.5.0")) {
-          await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/keeper"]);
-          await host.exec(["mount", "--bind", IMAGES, POOL]); // as its unit does at boot
-        }
-        if (isSince(release, "0.6.0")) {
-          await host.exec(["tar", "-xzf", "/tmp/state", "-C", "/", "vms/ds/heir"]);
-          await host.exec(MOUNT_BACKUP_POOL.split(" "));
-        }
+        await unpack(host, archive);
+        await host.exec(["sh", "-ec", AFTER_UNPACKING]);
       },
     }),
   );
-  const env = skewedClock(recordedAt + 60_000 - Date.now());
+  const env = clockAfter(recordedAt);
   const desk = await CliHost.set(
     held.use(await LabCluster.start(lab, { env, args: ["--ha-cold-start", "0s"] })),
   );
   await untilJoined(desk.cluster);
-  const clock = Object.entries(env).map(([name, value]) => `${name}='${value}'`).join(" ");
-  const programs = ["virtx", "curl", "date"].map((name) => `${name}() { env ${clock} ${name} "$@"; }`).join(
-    "\n",
-  );
-  return (line) => desk.must(programs + PATTERNS + line);
+  return shellWith(desk, env);
 }

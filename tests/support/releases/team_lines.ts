@@ -1,12 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/**
- * A script written from the manual of 0.4.0, on one host. Where a value matters, grep turns it into an exit
- * code. It is recorded from that release alone, because 0.5.0 gave some of its calls wrong results.
- */
+/** A script on one host. Where a value matters, grep turns it into an exit code. */
 import { signIn } from "./day_lines.ts";
-
-/** The release that these lines are recorded from. */
-export const TEAM_RELEASE = "0.4.0";
 
 const SMALL = "--memory 64MiB --cpu-model maximum --disk size=1MiB";
 const BLUE = "VIRTX_CONFIG=$PWD/blue/config.toml virtx";

@@ -1,30 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { OpenApiDocument, OperationObject, Schema } from "../../../lib/api/docs/openapi.ts";
-import project from "../../../deno.json" with { type: "json" };
 import { brokenPromises } from "../../support/api_compatibility.ts";
-import { fixture } from "../../support/fixtures.ts";
-
-/** Differences that affect no program of 0.1.0, each with the reason. */
-const HARMLESS: readonly string[] = [
-  "TokenCreate 201.token may be missing", // only if the request has the new field certificate
-];
-
-Deno.test("the API has all that the last release had, unless two releases have deprecated it", async () => {
-  const table = await Deno.readTextFile(new URL("../../../lib/docs/upgrade.md", import.meta.url));
-  const [present, ...earlier] = Array.from(
-    table.matchAll(/^\| (\d+\.\d+\.\d+) +\|/gm),
-    ([, version]) => version,
-  );
-  assert.equal(present, project.version);
-  // Whoever raises the version copies api/openapi.json there first.
-  const releases = earlier.slice(0, 2).map((version) => JSON.parse(fixture(`api/released/${version}.json`)));
-  assert.ok(releases.length > 0);
-  // openapi_test.ts makes sure that this is what a host serves.
-  const now = JSON.parse(fixture("api/openapi.json"));
-  assert.deepEqual(brokenPromises(now, releases), []);
-  assert.deepEqual(brokenPromises(now, [JSON.parse(fixture("api/released/0.1.0.json"))]), HARMLESS);
-});
 
 /** A document with one operation, which takes and answers the same shape. */
 function documentWith(shape: Schema, more: Partial<OperationObject> = {}): OpenApiDocument {

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Real OpenTofu after the first apply: changes by others, lifecycle arguments and replacements. */
 import assert from "node:assert/strict";
+import { fixture } from "../../../support/fixtures.ts";
 import { Workspace } from "../../../support/opentofu.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
@@ -321,16 +322,11 @@ Deno.test("a VM outlives its template, and a firewall group goes with its use", 
   assert.equal(await names("vm list"), "model test");
 });
 
-/** Applies a configuration of every kind with the provider of a release. */
-async function applyWithRelease(
-  own: Awaited<ReturnType<typeof site>>,
-  commit: string,
-  ...more: string[]
-): Promise<void> {
-  const { tofu, write } = own;
+/** A configuration of every kind. */
+function everyKind(): readonly string[] {
   const named = (type: string, ...lines: string[]): string =>
     block(`resource "virtx_${type}" "x"`, 'name = "x"', ...lines);
-  await write(
+  return [
     named("image", 'from = "/vms/ds/os.qcow2"'),
     named("network"),
     named("address_set", 'addresses = ["192.0.2.0/24"]'),
@@ -343,23 +339,22 @@ async function applyWithRelease(
       `state = "stopped"\n disk { image = virtx_image.x.name }\n${DISK}${LAN}cloud_init { user = "me" }`,
     ),
     vm("db", 'preset = virtx_preset.x.name\n state = "running"'),
-    ...more,
-  );
-  await tofu.must(`mkdir old && ln -s ${await versionBefore(commit)} old/virtx`);
-  await tofu.must("old/virtx --help"); // OpenTofu would not wait until it has unpacked itself
-  // An executable only uses sockets below /run/virtxd.
-  await own.signIn("old", "admin");
-  const profile = `VIRTX_CONFIG=${own.daemon.root.at(".config/virtx/config.toml")} VIRTX_PROFILE=old`;
-  await tofu.must(
-    `${profile} VIRTX_API_SERVER=${own.daemon.url} VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve`,
-  );
+  ];
 }
 
 const UNREFRESHED_PLAN_IS_EMPTY = "tofu plan -refresh=false -detailed-exitcode";
 
 Deno.test(`a state of ${PREVIOUS_RELEASE.version} gives an empty plan, even without a refresh`, async () => {
   await using own = await site();
-  await applyWithRelease(own, PREVIOUS_RELEASE.commit);
+  await own.write(...everyKind());
+  await own.tofu.must(`mkdir old && ln -s ${await versionBefore()} old/virtx`);
+  await own.tofu.must("old/virtx --help"); // OpenTofu would not wait until it has unpacked itself
+  // An executable only uses sockets below /run/virtxd.
+  await own.signIn("old", "admin");
+  const profile = `VIRTX_CONFIG=${own.daemon.root.at(".config/virtx/config.toml")} VIRTX_PROFILE=old`;
+  await own.tofu.must(
+    `${profile} VIRTX_API_SERVER=${own.daemon.url} VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve`,
+  );
   await own.tofu.must(UNREFRESHED_PLAN_IS_EMPTY);
   await own.tofu.assertNoChanges();
 });
@@ -367,12 +362,22 @@ Deno.test(`a state of ${PREVIOUS_RELEASE.version} gives an empty plan, even with
 Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () => {
   await using own = await site();
   const { virtx, tofu } = own;
+  await own.write(...everyKind());
+  await tofu.apply();
   // That release accepted a pool that does not exist.
-  await applyWithRelease(
-    own,
-    "425db95c",
-    vm("typo", block("osdisk", 'size = "1MiB"', 'pool = "/vms/ds/fsat"')),
-  );
+  await own.write(...everyKind(), vm("typo", block("osdisk", 'size = "1MiB"', 'pool = "/vms/ds/fsat"')));
+  const typo = await virtx("vm create typo --memory 64MiB --disk /vms/ds/fsat/typo/disk0.qcow2,size=1MiB -q");
+  const present = await tofu.state();
+  const uuid = typo.stdout.trim();
+  present["virtx_vm.typo"] = { ...present["virtx_vm.db"], id: uuid, uuid };
+  // Its provider has written this state for the same configuration. Only what a server chooses is replaced.
+  const state = JSON.parse(fixture("releases/0.4.0/state.tfstate"));
+  for (const { type, name, instances: [{ attributes }] } of state.resources) {
+    for (const key of ["id", "uuid", "current_host", "network_id", "added"]) {
+      if (key in attributes) attributes[key] = present[`${type}.${name}`][key];
+    }
+  }
+  await tofu.write(JSON.stringify(state), "terraform.tfstate");
   assert.equal((await tofu.state())["virtx_vm.web"].net[0].mac, null);
   await tofu.assertNoChanges();
   // OpenTofu itself plans an update while the state lacks the mark of a sensitive attribute, even a null one.

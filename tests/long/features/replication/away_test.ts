@@ -6,44 +6,21 @@ import { HostProcess } from "../../../../scripts/lab/host_process.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { versionBefore } from "../../support/version_before.ts";
 
 const CREATE = "virtx vm create --cpu-model maximum --memory 64MiB --disk size=1MiB -q --name";
 const MAC = "52:54:00:aa:bb:01";
-const OLD_MAC = "52:54:00:aa:bb:02";
 const AT_B = /VM "web" is at remote "b"/;
 
 Deno.test("a VM at the remote is not taken for deleted", async (t) => {
   const step = dependentSteps(t);
-  await using sites = await TwoSites.up(2, { executable: await versionBefore("425db95c") });
+  await using sites = await TwoSites.up();
   const a = sites.desk(1);
   const b = sites.desk(2);
-  const upgrade = async (n: number) => await (await sites.withoutDaemon(n))[Symbol.asyncDispose]();
   const replicated = async (name: string, flags = "") => {
     const uuid = (await a.must(`${CREATE} ${name} ${flags}`)).trim();
     await a.must(`virtx vm replicate ${uuid} --to b --every 1d && virtx replica sync ${uuid}`);
     return { uuid };
   };
-
-  await step("one that left under 0.4.0 is reserved, also while the remote is not upgraded", async () => {
-    await replicated("old", `--net bridge=br0,mac=${OLD_MAC}`);
-    await a.must("virtx vm switchover old --yes");
-    await upgrade(1);
-    await sites.refuses(1, `${CREATE} old`, /"old" is at remote "b"/);
-    await sites.refuses(1, `${CREATE} new --net bridge=br0,mac=${OLD_MAC}`, /keeps the MAC address/);
-    assert.match(
-      await a.must("virtx replica promote old --no-start --yes"),
-      /stay at the source.*switchover/,
-    );
-    assert.equal(await a.must("virtx remote vms -o name"), "");
-    await sites.until(2, "old", ({ role }) => role === "superseded");
-    await upgrade(2);
-  });
-
-  await step("so is an outdated one, until an administrator chooses to keep that", async () => {
-    assert.equal(await b.must("virtx remote vms -o name"), "old\n");
-    await b.must("virtx replica delete old --force --yes && virtx vm start old && virtx vm kill old --yes");
-  });
 
   await using agents = new AsyncDisposableStack();
   for (const desk of [a, b]) {
