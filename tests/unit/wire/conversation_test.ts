@@ -103,7 +103,7 @@ Deno.test("this version has the routes, and takes the bodies, that real hosts of
     assert.ok(operation, request);
     used.add(operation.operationId);
     const schema = bodyOf(operation);
-    for (const body of sent) {
+    for (const body of sent.filter((one) => one !== null)) { // null stands for no body
       assert.ok(schema, request);
       assert.deepEqual(validator.validateAt(body, schema).errors, [], request);
     }
