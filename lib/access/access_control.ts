@@ -337,7 +337,7 @@ export class AccessControl implements AsyncDisposable {
     return this.#people;
   }
 
-  /** Whether a user's disk quota counts snapshots. One from 0.3 does not. */
+  /** Whether a user's disk quota counts snapshots. See disk_quotas.ts. */
   countsSnapshots(user: Pick<User, "name" | "group" | "team">): boolean {
     return countsSnapshots(this.#list.current, user);
   }

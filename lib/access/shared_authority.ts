@@ -171,7 +171,7 @@ export class SharedAuthority implements SharedCa {
     }
   }
 
-  /** Lists this host if it has the key from `virtxd init` or from an earlier version. */
+  /** Lists this host if it has the key from `virtxd init`, or the stored list lacks it. */
   async #register(host: string): Promise<void> {
     const { claimPath } = this.#o.file;
     const isClaimed = await readIfAny(claimPath) !== undefined;
@@ -183,7 +183,7 @@ export class SharedAuthority implements SharedCa {
     await unlessMissing(Deno.remove(claimPath));
   }
 
-  /** The state of a new cluster, or of one whose earlier version kept it in local files. */
+  /** The state of a new cluster, or of one that has it stored in local files only. */
   async #firstState(): Promise<CaState> {
     const { access, file, credentials, signers } = this.#o;
     const [own, stored] = [await file.read(), await file.rotation.read()];

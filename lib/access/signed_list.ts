@@ -146,7 +146,7 @@ const Oidc = z.object({
     operator: z.array(z.string()),
     admin: z.array(z.string()),
   }),
-  /** Apart from `roles`, so that a version that cannot enforce a scope gives no access. */
+  /** Groups with a scope are stored apart from `roles`. */
   groups: Groups,
   /** Groups with a private scope are stored apart. */
   privateGroups: Groups,
@@ -241,7 +241,7 @@ export function signList(list: AccessList, cluster: string, key: string): string
   const oidc = list.oidc && storedOidc(list.oidc);
   const text = JSON.stringify(
     { cluster, ...list, tokens, limited, confined, certified, accounts, oidc },
-    // Older versions would reject a scope for these fields, even if they are false.
+    // A scope is stored without these fields if they are false.
     (key, value) => (key === "private" || key === "file_restore") && value === false ? undefined : value,
   );
   const signature = sign("sha256", bytesOf(text), key).toString("base64");

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * Tokens, accounts and SSO groups can be members of a team. Each has a copy of the team's scope, which one
- * change of the access list keeps equal. So a version that knows no teams still confines the members.
+ * change of the access list keeps equal.
  */
 import type { User } from "../model/access/principal.ts";
 import type { VmScope } from "../model/access/vm_scope.ts";

@@ -14,7 +14,7 @@ export interface RecordSeals {
   /** For unfinished changes and migrations of this host. */
   readonly journal: RecordSeal;
   /**
-   * To be called when all that an earlier version has left half done is signed. From then on, also after a
+   * To be called when all unfinished work that was stored unsigned is signed. From then on, also after a
    * restart, no unfinished work counts that is not.
    */
   readonly recovered: () => void;

@@ -36,8 +36,7 @@ export async function startProblems(
 }
 
 /**
- * The VMs whose images lead to files of this host. Other tools make such VMs, and earlier versions of virtxd
- * have started them.
+ * The VMs whose images lead to files of this host. Other tools make such VMs.
  */
 export async function reachProblems(
   { hypervisor, reach }: ContainedFilesOptions & {

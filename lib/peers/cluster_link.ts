@@ -63,8 +63,7 @@ export class ClusterLink implements Disposable {
   readonly #protocol: LinkProtocol;
   readonly #open: () => TLSSocket;
   readonly #pool: ReadPool;
-  /** As of its last answer. A remote of 0.4 and a vault's source of 0.6 do not. */
-  #tracksRequests: boolean | undefined;
+  #hasAnswered = false;
 
   constructor(protocol: LinkProtocol) {
     this.#protocol = protocol;
@@ -133,14 +132,13 @@ export class ClusterLink implements Disposable {
     }
   }
 
-  /** For how long a request has been idle at the other end. One that cannot say counts as busy. */
+  /** For how long a request has been idle at the other end. One that has never answered counts as busy. */
   async #probe(id: string, signal: AbortSignal): Promise<number | undefined> {
-    if (this.#tracksRequests === false) return 0;
     try {
       return this.parse(await this.#send(`/requests/${id}`, "{}", { ...PROBE, signal }), RequestProgress)
         .idleMs;
     } catch (error) {
-      if (this.#tracksRequests) throw error;
+      if (this.#hasAnswered) throw error;
       return 0;
     }
   }
@@ -166,7 +164,7 @@ export class ClusterLink implements Disposable {
       onProgress();
       if (answer.statusCode !== 200) throw refusal(await readError(toResponse(answer, cancel)));
       const received = headersOf(answer);
-      this.#tracksRequests = received.has(REQUEST_HEADER);
+      this.#hasAnswered = true;
       onAnswer?.(received);
       const bytes = await wholeBody(answer, maxBytes, ended, onProgress);
       if (bytes === undefined) throw badAnswer("its answer is too long");

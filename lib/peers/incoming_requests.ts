@@ -60,7 +60,7 @@ export class IncomingRequests {
     this.#clock = clock;
   }
 
-  /** @param id null if the sender is too old to repeat requests */
+  /** @param id null if the request has none, and so cannot be repeated */
   arrive(id: string | null): IncomingRequest {
     for (const [known, { idleMs }] of this.#requests) {
       if (idleMs > REMEMBERED_MS) this.#requests.delete(known);

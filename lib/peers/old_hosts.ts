@@ -13,7 +13,7 @@ import { delay } from "../std/delay.ts";
 
 const CONNECT_MS = 3_000;
 /** A host that has just been upgraded listens a moment before its new tags have spread. */
-const PATIENCE_MS = 5_000;
+const NEW_TAGS_MS = 5_000;
 const PAUSE_MS = 500;
 
 /** Probes those of the hosts that announce a version that is too old. */
@@ -27,11 +27,11 @@ export async function probeOldHosts(others: readonly HostMember[]): Promise<Vers
 /** Likewise for the other members that an agent knows. Changes nothing. @throws VirtxError unavailable */
 export async function findOldHosts(
   serf: Pick<SerfPort, "self" | "members">,
-  patienceMs: number = PATIENCE_MS,
+  timeoutMs: number = NEW_TAGS_MS,
 ): Promise<VersionRefusal | undefined> {
   const own = await serf.self();
   const members = new Members(silentLogger);
-  const end = performance.now() + patienceMs;
+  const end = performance.now() + timeoutMs;
   while (true) {
     members.replace((await serf.members()).filter(({ name }) => name !== own.name));
     const refusal = await probeOldHosts([...members.hosts()]);

@@ -189,7 +189,7 @@ export class ProblemList {
         delete copy.answer;
         copy.failure = faultOf("host_outdated", host, {
           since,
-          reason: "its version cannot report problems",
+          reason: "openSUSE/virtx cannot report problems",
         });
       } else if (host.digest === undefined || !isCurrent(host, copy)) {
         const reason = `it does not report its problems: ${errorMessage(error)}`;

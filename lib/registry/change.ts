@@ -20,9 +20,7 @@ export interface Change {
   readonly oldXml: string | undefined;
   readonly newXml: string | undefined;
   /**
-   * Set if the definitions have passwords, which this host stores in {@link SecretDefinitions}. Earlier
-   * versions, which would define the domain without passwords, set a record with this field aside and leave
-   * libvirt's definition alone. So it is only written if it is needed.
+   * Set if the definitions have passwords, which this host stores in {@link SecretDefinitions}.
    */
   readonly secret?: true | undefined;
   /** The disks that the change creates. They are recorded before they are created. */

@@ -14,7 +14,7 @@ import { parseIfJson } from "../std/json.ts";
 
 const FORMAT = RECORD_FORMATS.owners;
 /** Far larger than any record. */
-export const LIMIT_BYTES = 64 << 10;
+const LIMIT_BYTES = 64 << 10;
 const DIRECTORY_MODE = 0o750;
 const FILE_MODE = 0o640;
 const GENERATION_NAME = /^([1-9]\d{0,14})\.json$/;

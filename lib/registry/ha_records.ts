@@ -101,7 +101,7 @@ const FreezeSchema = z.object({ since: z.int(), until: z.int(), by: z.string(), 
 
 /**
  * The records of high availability, in /vms/.virtxd/ha (on-disk-format.md): one for each VM that has it, and
- * the freeze. Earlier versions do not touch that directory. A record is only read again if its generation has
+ * the freeze. A record is only read again if its generation has
  * changed, so looking at it writes nothing.
  *
  * Errors: those of {@link Generations}. A record that cannot be used is no error, but has a `flaw`.

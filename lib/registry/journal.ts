@@ -65,7 +65,7 @@ export class Journal {
       directory: directoryOf(hostUuid),
       schema: StoredChange,
       id: (change) => change.id,
-      // An earlier version would undo a copy that has the only current data.
+      // A reader of format 1 would undo a copy that has the only current data.
       formatOf: (change) => change.copies ? 2 : 1,
       called: "the journal",
       log,

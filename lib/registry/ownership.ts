@@ -77,8 +77,7 @@ interface Place {
 const POOL_OWNER = "pool:";
 
 /**
- * What the record of a LUN has in the place of a VM, if the LUN is a pool of volumes. Earlier versions cannot
- * read such a record. So they never replace it, and neither give the LUN to a VM nor wipe it.
+ * What the record of a LUN has in the place of a VM, if the LUN is a pool of volumes.
  */
 export function poolOwner(pool: string): string {
   return POOL_OWNER + pool;

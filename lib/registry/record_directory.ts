@@ -55,7 +55,7 @@ class LaterRecord extends Error {}
 export class RecordDirectory<T> {
   readonly #o: RecordDirectoryOptions<T>;
   readonly #files: AtomicDirectory;
-  /** Whether all records that an earlier version has left are signed. */
+  /** Whether all records that were stored without a signature are signed by now. */
   #isSigned = false;
 
   constructor(options: RecordDirectoryOptions<T>) {
@@ -161,7 +161,7 @@ export class RecordDirectory<T> {
 
   /**
    * Removes the remains of interrupted writes, at the start of the daemon. Returns their number. The first
-   * call also signs what an earlier version has left, as long as signatures are not required.
+   * call also signs what was stored without a signature, as long as signatures are not required.
    */
   async sweep(): Promise<number> {
     const { called, seal } = this.#o;

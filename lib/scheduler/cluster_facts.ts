@@ -209,7 +209,7 @@ export class Reach {
         ...survey.memorybudget && { memorybudget: survey.memorybudget },
       },
       networks: survey.nets.map(networkName),
-      // An earlier version does not tell its platform. A migration still checks it there.
+      // A host may not tell its platform. A migration still checks it there.
       meets: [...survey.needs ?? [], ...survey.platform ?? this.#platform, ...judgedByOffer],
       lacksStorage: [
         ...this.#pools.filter((path) => !usable.includes(path)).map(poolName),

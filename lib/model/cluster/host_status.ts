@@ -77,7 +77,7 @@ export function maintenanceStatus(answer: DrainAnswer): HostStatus {
   const counts = { ...progress, guests, operations: activity?.operations };
   if (guests > 0) return status({ state: "occupied", ...counts }, `${guestsText(guests)} here`);
   if (activity === undefined) {
-    return unknown("it lists no guests, but its version of virtxd does not report copies in progress");
+    return unknown("it lists no guests, but has not reported copies in progress");
   }
   if (activity.operations > 0) {
     return status({ state: "busy", ...counts }, `no guests, but ${operationsText(activity.operations)} here`);

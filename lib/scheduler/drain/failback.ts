@@ -58,7 +58,7 @@ export class Failback {
     // Whoever has moved it since has also decided whether it runs.
     const isOurs = at === host.uuid || at === entry.host;
     const isOwed = job.isInterrupted(vm) && isOurs;
-    // It may have come back from another host, or an earlier version may have shut it down.
+    // It may have come back from another host, or a stored drain may have shut it down without a debt.
     if (isOwed && isOff(host.vm(vm))) await host.owe(vm);
     const notStarted = isOwed ? await job.start(vm, this.#attempts) : undefined;
     const reason = allWarnings([notMoved, notStarted && msg`it did not start: ${notStarted}`]) ?? "";

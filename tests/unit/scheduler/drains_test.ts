@@ -4,11 +4,15 @@ import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { DEFAULT_DRAIN, type Drain, type DrainOptions } from "../../../lib/model/cluster/drain.ts";
 import { MigrationState, MigrationType, Runstate } from "../../../lib/model/enums.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
+import { msg } from "../../../lib/model/message.ts";
+import { coded } from "../../../lib/model/message_codes.ts";
 import type { VmMigrateOptions } from "../../../lib/model/vm.ts";
 import { maintenanceStatus } from "../../../lib/model/cluster/host_status.ts";
 import { Drains } from "../../../lib/scheduler/drain/drains.ts";
 import type { DrainedHost } from "../../../lib/scheduler/drain/ports.ts";
 import { VirtualTime } from "../../support/virtual_time.ts";
+
+const GIVEN_UP = coded("migration_given_up", "given up: too fast");
 
 const HERE = "here";
 const MIGRATION_MS = 10_000;
@@ -116,7 +120,7 @@ class Scene {
     await this.#after(isLive && guest.fails === "hangs" ? 1e12 : MIGRATION_MS);
     this.departures.delete(vm);
     if (isLive && guest.fails === "dirty" && !convergence.includes("postcopy")) {
-      throw new VirtxError("refused", `Cannot migrate VM "${vm}": given up: too fast`);
+      throw new VirtxError("refused", msg`Cannot migrate VM "${vm}": ${GIVEN_UP}`);
     }
     guest.host = host;
   }
@@ -149,7 +153,7 @@ class Scene {
       find: (vm) =>
         this.guests.has(vm) ? { ...this.#guest(vm), isMoving: this.departures.has(vm) } : undefined,
       departures: () => this.departures,
-      lastFailure: (vm) => Promise.resolve(this.#guest(vm).fails === "dirty" ? "given up: too fast" : ""),
+      lastFailure: (vm) => Promise.resolve(this.#guest(vm).fails === "dirty" ? GIVEN_UP : ""),
       isPersistent: () => Promise.resolve(true),
       targets: (vm, isLive) => {
         const { tied, briefObstacles } = this.#guest(vm);

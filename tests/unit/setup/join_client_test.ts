@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { Admission } from "../../../lib/cluster/admission.ts";
 import type { HostMember } from "../../../lib/cluster/members/members.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { PREVIOUS_VERSION } from "../../../lib/model/cluster/previous_release.ts";
 import { HostState } from "../../../lib/model/enums.ts";
 import { requestLateRenewal } from "../../../lib/peers/http_renewal.ts";
 import { type Authority, certifyHost, certifyQemu } from "../../../lib/pki/authority.ts";
@@ -55,6 +56,7 @@ async function withCluster(
     /** Has the cluster trust another authority as well, which signs from then on. */
     readonly trust: (authority: Authority) => Promise<void>;
   }) => Promise<void>,
+  version: string = PREVIOUS_VERSION,
 ): Promise<void> {
   await using all = await CaHosts.create(1);
   const { dir, authority } = all, { ca, credentials: held } = all.host(1);
@@ -90,7 +92,7 @@ async function withCluster(
     serfKeys: () => Promise.resolve(KEYS),
     log: silentLogger,
   });
-  const { app } = apiFixture({ admission });
+  const { app } = apiFixture({ admission, version });
   const server = Deno.serve(
     { hostname: "127.0.0.1", port: 0, cert: credentials.certificate, key: credentials.key, onListen() {} },
     (request) => app.fetch(request),
@@ -332,14 +334,15 @@ Deno.test("a holder admits nobody while a member may run a virtxd that is too ol
     await admission.admit(request);
   }));
 
-Deno.test("a host does not join at one whose virtxd is too old", () =>
-  withCluster(async ({ all, port }) => {
-    // The API of the tests has the version 0.0.0-test.
-    await assert.rejects(
-      requireRecentVersion({ hostname: "127.0.0.1", port }, all.authority.certificate),
-      /virtxd 0\.0\.0-test is too old.*Upgrade the cluster to 0\.7\.0 first/,
+Deno.test("a host does not join at one whose virtxd is too old", async () => {
+  const ask = (version: string) =>
+    withCluster(
+      ({ all, port }) => requireRecentVersion({ hostname: "127.0.0.1", port }, all.authority.certificate),
+      version,
     );
-  }));
+  await ask(PREVIOUS_VERSION);
+  await assert.rejects(ask("0.6.0"), /virtxd 0\.6\.0 is too old.*Upgrade the cluster to 0\.7\.0 first/);
+});
 
 Deno.test("an expired certificate is renewed, but only for its own host while that is a member", () =>
   withCluster(async ({ all, port, members, removed }) => {
