@@ -11,6 +11,7 @@ import { delay } from "../std/delay.ts";
 import { type Credentials, withToken } from "./credentials.ts";
 import { shortEndpoint } from "./endpoint.ts";
 import { forPrototype, prototypeFailure, wantsBody } from "./prototype.ts";
+import { VersionGate } from "./version_gate.ts";
 
 const TIMEOUT_MS = 30_000;
 const SLOW_AFTER_MS = 10_000;
@@ -41,6 +42,8 @@ export interface ServerOptions {
   readonly headers: Readonly<Record<string, string>>;
   /** Whether asynchronous changes wait for a busy VM, and dry runs take that into account. */
   readonly waitsIfBusy?: boolean | undefined;
+  /** See VersionGate. Not for virtxd's own tools, which must be able to stop the daemon that they replace. */
+  readonly refusesTooOld?: boolean;
   /** For endpoints that are asked by TLS. */
   readonly credentials?: Credentials | undefined;
   /** Gets others when a server has refused the token. Undefined if there are none. */
@@ -62,6 +65,7 @@ export class Server implements Disposable {
   #credentials: Credentials | undefined;
   /** The endpoints that are known to be hosts of the prototype. */
   readonly #prototypes = new Set<string>();
+  readonly #gates: ReadonlyMap<string, VersionGate>;
   /** Index of the endpoint that answered last. */
   #current = 0;
   readonly #warned = new Set<string>();
@@ -71,6 +75,8 @@ export class Server implements Disposable {
   constructor(options: ServerOptions) {
     this.#o = options;
     this.#credentials = options.credentials;
+    const gated = options.refusesTooOld ? options.endpoints : [];
+    this.#gates = new Map(gated.map((endpoint) => [endpoint, new VersionGate(endpoint)]));
   }
 
   /** The endpoint that answered last, or the first one if none has answered yet. */
@@ -156,8 +162,11 @@ export class Server implements Disposable {
       }
     };
     if (this.#prototypes.has(endpoint)) return await asPrototype();
+    const send = (): Promise<Reply> => client.request(method, path, body, options);
+    const askHealth = (): Promise<Reply> =>
+      client.request("GET", "/healthz", undefined, { ...options, headers: {} });
     try {
-      return await client.request(method, path, body, options);
+      return await (this.#gates.get(endpoint)?.pass({ method, path }, send, askHealth) ?? send());
     } catch (error) {
       if (method !== "GET" || body !== undefined || !wantsBody(error)) throw error;
       this.#prototypes.add(endpoint);

@@ -71,6 +71,7 @@ export async function openCluster(o: OpenOptions): Promise<Cluster> {
       headers,
       credentials,
       renew,
+      refusesTooOld: true,
       onWarning: o.onWarning,
       onEffects: o.onEffects,
       waitsIfBusy: !o.noWait,

@@ -168,7 +168,13 @@ async function obtainToken(
 ): Promise<string> {
   const { signal, version } = context;
   const headers = { "user-agent": `virtx/${version}` };
-  using server = new Server({ endpoints: [endpoint], signal, headers, credentials: { authorities } });
+  using server = new Server({
+    endpoints: [endpoint],
+    signal,
+    headers,
+    credentials: { authorities },
+    refusesTooOld: true,
+  });
   for (const method of input.flag("with-token") ? [] : context.loginMethods) {
     const token = await method(context, input, new Cluster(server));
     if (token !== undefined) return token;

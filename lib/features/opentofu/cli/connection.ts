@@ -60,5 +60,7 @@ export async function connect(settings: Values, { env, version, signal }: Contex
   }
   trustOnlyGivenAuthorities();
   const headers = { "user-agent": `virtx/${version}` };
-  return new Cluster(new Server({ endpoints, signal, headers, credentials: { token, authorities } }));
+  return new Cluster(
+    new Server({ endpoints, signal, headers, credentials: { token, authorities }, refusesTooOld: true }),
+  );
 }
