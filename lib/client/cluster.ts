@@ -33,7 +33,7 @@ export interface Fault {
   readonly reason: string;
   /** Whether it is a fault of another host. The list of hosts shows these as well. */
   readonly elsewhere: boolean;
-  /** Whether it has no bearing on whether the hosts agree. Hosts up to 0.6 do not say. */
+  /** Whether it has no bearing on whether the hosts agree. */
   readonly isUnrelated?: boolean;
 }
 
@@ -54,7 +54,7 @@ export class Cluster {
     this.#guard = guard;
   }
 
-  /** A client whose changes never replace an object. Hosts up to 0.3.0 ignore that. */
+  /** A client whose changes never replace an object. */
   onlyCreating(): Cluster {
     const cluster = new Cluster(this.server, this.#guard, this.deletedVmSources);
     cluster.#onlyCreates = true;
@@ -121,7 +121,6 @@ export class Cluster {
   /** All faults that the answering host knows. */
   async faults(query: QueryOf<"GET /readyz"> = {}): Promise<readonly Fault[]> {
     try {
-      // Earlier versions do not send `elsewhere`. Faults of other hosts are then shown twice.
       const { degraded, elsewhere = [], unrelated = [] } = await this.call("GET /readyz", { query });
       return degraded.map((reason) => ({
         reason,
@@ -165,10 +164,7 @@ export class Cluster {
     return { items: items.map(operationItem), missing };
   }
 
-  /**
-   * The pools of files.
-   * @throws VirtxError not_found if the host that answers runs an earlier version
-   */
+  /** The pools of files. */
   async storage(query: QueryOf<"GET /storage"> = {}, options: RequestOptions = {}): Promise<PoolList> {
     return poolList(await this.call("GET /storage", { query, ...options }));
   }

@@ -16,7 +16,7 @@ export async function guestIfKnown(cluster: Cluster, vm: string): Promise<GuestI
   return await ifKnown(cluster.call("GET /vms/{uuid}/guest", { uuid: vm, timeoutMs: AGENT_MS }));
 }
 
-/** Undefined if the VM's host is too old, or does not tell at once. */
+/** Undefined if the VM's host runs openSUSE/virtx, or does not tell at once. */
 export async function metricsIfKnown(cluster: Cluster, vm: string): Promise<VmMetrics | undefined> {
   return await ifKnown(cluster.call("GET /vms/{uuid}/metrics", { uuid: vm, timeoutMs: AGENT_MS }));
 }

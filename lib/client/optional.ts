@@ -4,7 +4,7 @@ import { VirtxError } from "../model/error.ts";
 /** How long a command waits for what it only shows beside its result. Hosts wait 3 s for each other. */
 export const ASIDE_MS = 5_000;
 
-/** The answer, or undefined if the server does not give one, as an earlier version or the prototype. */
+/** The answer, or undefined if the server does not give one, as the prototype. */
 export async function ifAnswered<T>(request: Promise<T>): Promise<T | undefined> {
   try {
     return await request;

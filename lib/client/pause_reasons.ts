@@ -18,7 +18,7 @@ export async function pauseReasons(
     return new Map(paused.map(({ vm, why }) => [vm, why]));
   } catch (error) {
     const isUnknown = isNotFound(error) || (error instanceof VirtxError && error.kind === "unimplemented");
-    if (isUnknown || isAway(error)) return new Map(); // a host of an earlier version, or of the prototype
+    if (isUnknown || isAway(error)) return new Map(); // a host of the prototype
     throw error;
   }
 }

@@ -28,7 +28,7 @@ export async function hostSettingsIfKnown(
   );
 }
 
-/** What each host is doing for the cluster. Undefined if the server cannot tell soon, or is too old. */
+/** What each host is doing for the cluster. Undefined if the server cannot tell soon, or at all. */
 export async function hostStatusesIfKnown(
   cluster: Cluster,
   tell: TellUnknown,

@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { TrashedVm } from "../model/api.gen.ts";
-import { VirtxError } from "../model/error.ts";
 
 /** The part of the trash that takes space in one pool. */
 export interface PoolTrash {
@@ -11,11 +10,7 @@ export interface PoolTrash {
   readonly otherPools: readonly string[];
 }
 
-/** @throws VirtxError unimplemented: the host that has listed them does not say where they are */
 export function trashInPool(all: readonly TrashedVm[], pool: string): PoolTrash {
-  if (all.some(({ pools }) => pools === undefined)) {
-    throw new VirtxError("unimplemented", "The host is too old to empty the trash of one pool; upgrade it");
-  }
   const entries = all.filter(({ pools = [], busy }) => !busy && pools.some((part) => part.pool === pool));
   const parts = entries.flatMap(({ pools = [] }) => pools);
   return {

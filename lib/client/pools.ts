@@ -47,7 +47,7 @@ export function isPool(pool: PoolItem): boolean {
   return isOfFiles(pool) || pool.kind === "lvm" || inNetworkPool(pool.name);
 }
 
-/** The pools, or none if the host does not tell them, as one with an earlier version. */
+/** The pools, or none if the host does not tell them, as one with openSUSE/virtx. */
 export async function poolsIfKnown(
   cluster: Cluster,
   tell?: TellUnknown,

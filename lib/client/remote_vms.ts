@@ -3,7 +3,7 @@ import type { RemoteVm } from "../model/api.gen.ts";
 import { ignoring } from "../model/error.ts";
 import type { Cluster } from "./cluster.ts";
 
-/** The VMs that have moved to another cluster. Older hosts know of none. */
+/** The VMs that have moved to another cluster. openSUSE/virtx knows of none. */
 export async function remoteVmsOf(
   cluster: Cluster,
   options: { readonly timeoutMs?: number } = {},

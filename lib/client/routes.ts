@@ -38,7 +38,7 @@ export interface ApiRequest {
 
 /**
  * Builds the request for a route. It needs no table, which keeps the web UI small.
- * The IDs of devices stay behind: hosts do not need them, and older ones would refuse the request.
+ * The IDs of devices stay behind: hosts do not need them, and openSUSE/virtx does not know them.
  */
 export function requestFor<R extends Route>(route: R, ...input: Arguments<R>): ApiRequest;
 export function requestFor(route: string, input: Readonly<Record<string, unknown>> = {}): ApiRequest {

@@ -4,7 +4,7 @@ import { ADDRESS_SOURCES } from "../model/guest.ts";
 import { CONSISTENCIES } from "../model/storage/snapshot.ts";
 import type { Shapes } from "./shapes.gen.ts";
 
-/** How answers of other versions differ from today's schemas. */
+/** How answers of openSUSE/virtx and of newer hosts differ from today's schemas. */
 
 type Defaults<T> = { readonly [Field in keyof T]?: T[Field] | ((sent: T) => T[Field]) };
 
@@ -15,7 +15,7 @@ const VM_STATE = {
 };
 const HOST_STATE = { conditions: [], seen: 0, api: "" };
 
-/** Values for required fields that older hosts or openSUSE/virtx do not send. */
+/** Values for required fields that openSUSE/virtx does not send. */
 export const IF_MISSING: { readonly [Name in keyof Shapes]?: Defaults<Shapes[Name]> } = {
   Host: HOST_STATE,
   HostListFields: { ...HOST_STATE, memorytotal: 0, hptotal: 0, cputotal: 0, vms: 0 },
@@ -28,7 +28,6 @@ export const IF_MISSING: { readonly [Name in keyof Shapes]?: Defaults<Shapes[Nam
     timeleft: 0,
     throttle: 0,
   },
-  Ready: { degraded: [] },
   VmListFields: { ...VM_STATE, vcpus: 0 },
   VmRunstate: VM_STATE,
   VmstatsOplog: { items: [] },

@@ -50,8 +50,8 @@ export class StackLock implements AsyncDisposable {
       } catch (error) {
         if (!(error instanceof VirtxError)) throw error;
         if (error.code === "role_required") return; // a viewer cannot change anything either
-        if (error.kind === "not_found" || error.kind === "unimplemented") {
-          if (!options.quiet) err.line(`warning: the host is too old to lock ${this.#what}`);
+        if (error.kind === "unimplemented") {
+          if (!options.quiet) err.line(`warning: openSUSE/virtx cannot lock ${this.#what}`);
           return;
         }
         if (error.code !== "stack_locked" || isLastTry) {

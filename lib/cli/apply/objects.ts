@@ -90,7 +90,7 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
       );
     const all = once(async () => new Map((await api.list(site)).map((item) => [item.name, item])));
     const owners = once(async () => {
-      // Older hosts have no stacks.
+      // openSUSE/virtx has no stacks.
       const listing = api.remove && cluster.call("GET /stack-members");
       const { items = [] } = await listing?.catch(ignoring("not_found", "unimplemented")) ?? {};
       return new Map(

@@ -17,7 +17,7 @@ export async function deletedVms(
   { cluster, stack, input }: Site,
 ): Promise<ReadonlyMap<string, readonly TrashedVm[]>> {
   const listing = cluster.call("GET /trash");
-  // A stack cannot go on without knowing. Older hosts have no trash.
+  // A stack cannot go on without knowing. openSUSE/virtx has no trash.
   const isNeeded = input.flag("restore") || stack !== undefined && !input.flag("no-restore");
   const { items = [] } =
     await (isNeeded ? listing.catch(ignoring("not_found", "unimplemented")) : ifAnswered(listing)) ?? {};
@@ -66,7 +66,7 @@ function restorable(
   if (input.flag("restore")) return own.length > 0 ? own : namesakes;
   if (stack === undefined) return [];
   const sinceDeletion = own.slice(own.findLastIndex(({ pruned }) => pruned === false) + 1);
-  // Older hosts did not record who deleted a VM. If it was pruned, new disks would let its data expire.
+  // Old trash entries do not say who deleted a VM. If it was pruned, new disks would let its data expire.
   return sinceDeletion.at(-1)?.pruned ? sinceDeletion.filter(({ pruned }) => pruned) : sinceDeletion;
 }
 

@@ -14,9 +14,8 @@ import { STACK_FIELD, stackOf, withStack } from "../../model/stack.ts";
 import { allDisks, outlivesVm, ownsStorage } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import { once } from "../../std/once.ts";
-import { allWarnings, carryOut, type Change, type ChangeOptions } from "../changes/change.ts";
+import { allWarnings, carryOut, type Change } from "../changes/change.ts";
 import { placed, startSomewhere } from "../changes/host_choice.ts";
-import type { Outcome } from "../changes/outcome.ts";
 import { requireOvertaken } from "../changes/overtaken.ts";
 import { starting, stopping, stoppingWithin, stopWithin } from "../changes/power.ts";
 import { trashOf } from "../changes/update.ts";
@@ -213,18 +212,14 @@ export function openVms(site: Site): OpenKind {
       : "anything";
     if (lost) throw new VirtxError("conflict", `the trash cannot hold ${lost}; use virtx vm delete`);
     const deleting: Change = {
-      ...change(vm, requestFor("DELETE /vms/{uuid}", { uuid, body: { deletestorage: true } }), ""),
+      ...change(
+        vm,
+        requestFor("DELETE /vms/{uuid}", { uuid, body: { deletestorage: true, pruned: true } }),
+        "",
+      ),
       done: (result, warning) =>
         [`deleted${trashOf(result, "it can be restored")}`, ...allWarnings(result, warning)].join("; "),
     };
-    const prune = (options: ChangeOptions): Promise<Outcome> =>
-      carryOut({ ...deleting, body: { deletestorage: true, pruned: true } }, options).catch((error) => {
-        const isOlderHost = error instanceof VirtxError &&
-          error.issues.some(({ field }) => field === "pruned");
-        if (!isOlderHost) throw error;
-        site.warn(`vm/${name}: an older host cannot record the pruning, so undoing it may need --restore`);
-        return carryOut(deleting, options);
-      });
     const isOff = OFF.includes(runstate);
     return {
       ...common,
@@ -241,7 +236,7 @@ export function openVms(site: Site): OpenKind {
       },
       phases: {
         stop: isOff ? undefined : stop(vm),
-        change: prune,
+        change: (options) => carryOut(deleting, options),
       },
     };
   }

@@ -17,7 +17,7 @@ import { type Outcome, OUTCOME_VIEW, outcomeLine, outcomeLineWithOperation } fro
 import { starting } from "./power.ts";
 import { Tracker } from "./tracker.ts";
 import { definitionQuery, dryRun } from "./update.ts";
-import { lacksWorkflow, tryWorkflow } from "./workflow.ts";
+import { carryOutUnlessPrototype } from "./workflow.ts";
 import { type Handover, withKeptDisks } from "../../model/definition/kept_disks.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { keptDisksOf } from "../../client/kept_disks.ts";
@@ -95,18 +95,12 @@ export async function createVm(
   if (wanted.ova !== undefined) return await request(await renumbered());
   const vmdef = await withFreeNumbers(wanted.vmdef, typed, () => Promise.resolve(undefined));
   const renumber = generatedDisks(vmdef, typed).map(({ path }) => path);
-  try {
-    return await request({ ...wanted, vmdef, ...renumber.length > 0 && { renumber } });
-  } catch (error) {
-    const isOlderHost = error instanceof VirtxError && error.issues.some(({ field }) => field === "renumber");
-    if (!isOlderHost) throw error;
-    return await request(await renumbered());
-  }
+  return await request({ ...wanted, vmdef, ...renumber.length > 0 && { renumber } });
 }
 
 /**
  * Sends a request that creates a VM, and prints the outcome.
- * @param o.withStart the same request with the start, which older hosts refuse
+ * @param o.withStart the same request with the start, which openSUSE/virtx does not know
  */
 export async function requestVm(
   name: string,
@@ -145,14 +139,7 @@ async function tryOut(
   // the VM.
   await cluster.vms({ name: body.vmdef.name });
   await printDryDefinition(context, body.vmdef);
-  if (input.flag("start") || body.live) {
-    try {
-      return await dryRun(context, cluster, creating(body, input, true));
-    } catch (error) {
-      if (!lacksWorkflow(error)) throw error;
-    }
-  }
-  return await dryRun(context, cluster, creating(body, input));
+  return await dryRun(context, cluster, creating(body, input, input.flag("start") || body.live === true));
 }
 
 /** Prints the definition that a dry run has checked. */
@@ -182,7 +169,7 @@ async function create(
     },
     begun: "creating",
   };
-  const whole = withStart && await tryWorkflow({ ...change, ...withStart }, options);
+  const whole = withStart && await carryOutUnlessPrototype({ ...change, ...withStart }, options);
   const outcome = { ...whole ?? await carryOut(change, options), vm: { uuid, name } };
   // The prototype ignores the field, and has no operations.
   const made = { created: outcome, hasStart: whole?.operation !== undefined };
@@ -193,7 +180,7 @@ async function create(
   return made;
 }
 
-/** Reports the start of the new VM. On an older host it requests it, unless Ctrl-C has ended the command. */
+/** Reports the start of the new VM. For openSUSE/virtx it requests it, unless Ctrl-C came first. */
 async function start(created: Outcome, options: ChangeOptions, hasStart: boolean): Promise<ExitCode> {
   const { context, tracker } = options;
   await tracker.mayBegin(); // after Ctrl-C, the user may still be answering what to do

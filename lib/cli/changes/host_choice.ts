@@ -10,7 +10,7 @@ import { chosenHost } from "../../placement/host_choice.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import { migrating } from "./migration.ts";
 import type { Outcome } from "./outcome.ts";
-import { tryWorkflow } from "./workflow.ts";
+import { carryOutUnlessPrototype } from "./workflow.ts";
 import { mayLackMemory, startPlaced, type StartRequests } from "../../placement/placed_start.ts";
 import type { BatchedChange } from "./batch_task.ts";
 
@@ -85,7 +85,7 @@ export async function startSomewhere(
   const waiting = { ...options, noWait: false };
   const move = async (host: string) => {
     const change = migrating(vm, moveBody(start, host), target.directory.hostName);
-    const whole = await tryWorkflow(
+    const whole = await carryOutUnlessPrototype(
       { ...change, body: { ...Object(change.body), start: start.body ?? {} } },
       waiting,
     );

@@ -10,7 +10,7 @@ import type { Input } from "../core/input.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import type { Outcome } from "./outcome.ts";
 import { requireOvertaken } from "./overtaken.ts";
-import { tryWorkflow } from "./workflow.ts";
+import { carryOutUnlessPrototype } from "./workflow.ts";
 import { durationOf } from "../output/units.ts";
 
 /** Starts a VM. */
@@ -84,9 +84,9 @@ export function stoppingWithin(ms: number, vm: Named): Change {
   };
 }
 
-/** Carries out {@link stoppingWithin}, also on a host that is too old for it. */
+/** Carries out {@link stoppingWithin}, also on a host of openSUSE/virtx. */
 export async function stopWithin(ms: number, vm: Named, options: ChangeOptions): Promise<Outcome> {
-  const stopped = await tryWorkflow(stoppingWithin(ms, vm), options);
+  const stopped = await carryOutUnlessPrototype(stoppingWithin(ms, vm), options);
   // The prototype ignores the field, and has no operations.
   return stopped?.operation === undefined ? await stopInSteps(ms, vm, options) : stopped;
 }

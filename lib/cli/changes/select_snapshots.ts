@@ -34,7 +34,7 @@ export async function selectSnapshotOwners(
   if (isNamed && vms.length === 1 || vms.length === 0) return { cluster, vms };
 
   const listing = cluster.call("GET /snapshots", { query: { name, sizes: false } });
-  // Named VMs can do without the list, which an older host lacks.
+  // Named VMs can do without the list, if the server does not give it.
   const list = await (isNamed ? ifKnown(listing) : listing);
   if (list === undefined) return { cluster, vms };
   // A VM whose snapshots are unknown is tried, so that its failure is reported.

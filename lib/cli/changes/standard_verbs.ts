@@ -49,7 +49,7 @@ export async function get(context: Context, input: Input, derivation: Derivation
   return ExitCode.ok;
 }
 
-/** `<kind> create`. The server decides. The look-up spares a password prompt, and covers older hosts. */
+/** `<kind> create`. The server decides. The look-up spares a password prompt. */
 export async function create(context: Context, input: Input, derivation: Derivation): Promise<ExitCode> {
   const { base, kind } = derivation;
   const { name, row } = await findRow(context, input, derivation);

@@ -7,7 +7,6 @@ import { msg } from "../../model/message.ts";
 import { refusalMessage } from "../../placement/ranking.ts";
 import type { Change } from "./change.ts";
 import { moveBody, placeStart, type StartTarget } from "./host_choice.ts";
-import { lacksWorkflow } from "./workflow.ts";
 
 /**
  * The dry run of one start, on the host that the real one would choose.
@@ -32,9 +31,7 @@ export async function previewStart(
       const verdicts = await cluster.call("POST /vms/{uuid}/runstate/migrate?dry_run=true", {
         uuid: vm.uuid,
         body,
-      })
-        .catch((error) => lacksWorkflow(error) ? undefined : Promise.reject(error));
-      if (verdicts === undefined) return;
+      });
       const best = verdicts.find(({ fits }) => fits);
       if (best) return say(`would move to ${best.name} first`);
       const why = verdicts.length > 0 ? refusalMessage(verdicts) : msg`there is no other host`;

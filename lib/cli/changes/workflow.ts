@@ -6,24 +6,23 @@ import { sanitize } from "../output/sanitize.ts";
 import { carryOut, type Change, type ChangeOptions } from "./change.ts";
 import type { Outcome } from "./outcome.ts";
 
-/** The fields by which a request asks for more steps. */
-const STEP_FIELDS: readonly string[] = ["stop", "start", "restart", "memory", "force_after"];
-
-/** Whether a host has refused a workflow, and done nothing, because its version does not have it. */
-export function lacksWorkflow(error: unknown): boolean {
-  if (!(error instanceof VirtxError)) return false;
-  return error.code === "prototype_host" || error.issues.some(({ field }) => STEP_FIELDS.includes(field));
+/** Whether a request was refused, and nothing was done, because its host runs openSUSE/virtx. */
+export function isPrototypeRefusal(error: unknown): boolean {
+  return error instanceof VirtxError && error.code === "prototype_host";
 }
 
 /**
  * Has the VM's host carry out a change with its further steps.
- * @returns undefined if that host is too old for it. The caller then requests the steps one by one
+ * @returns undefined if that host runs openSUSE/virtx. The caller then requests the steps one by one
  */
-export async function tryWorkflow(change: Change, options: ChangeOptions): Promise<Outcome | undefined> {
+export async function carryOutUnlessPrototype(
+  change: Change,
+  options: ChangeOptions,
+): Promise<Outcome | undefined> {
   try {
     return await carryOut({ ...change, hasSteps: true }, options);
   } catch (error) {
-    if (lacksWorkflow(error)) return undefined;
+    if (isPrototypeRefusal(error)) return undefined;
     throw error;
   }
 }

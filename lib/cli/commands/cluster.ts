@@ -8,8 +8,8 @@ export const CLUSTER_COMMANDS: readonly Command[] = [
     everyday: true,
     summary: "Show a summary of the cluster's health",
     description:
-      "Shows hosts and VMs by state, free capacity, running operations, problems, and hosts with an " +
-      "earlier version or openSUSE/virtx, which ignore some of virtxd's records on the shared storage; " +
+      "Shows hosts and VMs by state, free capacity, running operations, problems, and hosts with " +
+      "openSUSE/virtx, which ignore some of virtxd's records on the shared storage; " +
       "and the progress of a CA rotation. Exits with 1 if a host does not respond, or if any host has a " +
       "problem of severity warning or critical.",
     examples: [

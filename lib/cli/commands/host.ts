@@ -96,7 +96,7 @@ export const HOST_COMMANDS: readonly Command[] = [
       "it (gone). Before you remove an active host, stop virtxd there, and make the host leave Serf. If " +
       "it is compromised, use --force at once. Let other hosts take over its registered VMs with vm " +
       "register --host. Nothing is deleted on the shared storage. If the host comes back, it is listed " +
-      "again; in a secure cluster it has to join again first. Hosts with an earlier version list it " +
+      "again; in a secure cluster it has to join again first. Hosts with openSUSE/virtx list it " +
       "until Serf forgets it.",
     arguments: [{
       ...HOST,

@@ -99,7 +99,7 @@ export const STORAGE_COMMANDS: readonly Command[] = [
       "An NFS export is given as SERVER:/DIRECTORY. The hosts mount it below /vms/ds, now and at each boot. " +
       "Mount any other file system yourself, on every host at the same directory there. It is checked as by virtx " +
       "storage check, and only added if no host fails. From then on no host takes the empty mount point, " +
-      "or another file system, for the pool. Hosts that are off or have an earlier version are named, " +
+      "or another file system, for the pool. Hosts that are off or run openSUSE/virtx are named, " +
       "and not checked.\n\n" +
       "A LUN must be allowed and empty. All hosts must reach it, use leases, and have lvm2. Each disk in " +
       "it is an LVM volume, which is only active on the host where its VM runs.\n\n" +

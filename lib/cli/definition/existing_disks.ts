@@ -67,7 +67,7 @@ export function existingDisks(
         `has the id ${JSON.stringify(id)}, which matches no disk of the VM, or belongs to another entry`,
       );}
   }
-  // A file may ask for another pool, and 0.5.0 has not recorded its moves. Both keep the file's name. This
+  // A file may ask for another pool, and old moves are not recorded. Both keep the file's name. This
   // only ever leaves a disk where it is, in place of a new and empty one.
   for (const draft of open().filter(wouldCreate)) {
     const { path, serial, label } = draft.given;

@@ -43,7 +43,7 @@ export class ExistingVm {
   readonly #flags: MatchFlags;
   readonly #formerPaths: readonly FormerPath[];
 
-  /** @param formerPaths as the VM's host has recorded them. 0.5.0 records none */
+  /** @param formerPaths as the VM's host has recorded them. Disks that 0.5.0 has moved have none */
   constructor(old: Vmdef, flags: MatchFlags, formerPaths?: readonly FormerPath[]) {
     this.#formerPaths = formerPaths ?? withUnrecordedPaths(old);
     this.#old = old;
@@ -186,7 +186,7 @@ export class ExistingVm {
       : device?.label;
   }
 
-  /** Earlier versions recorded only the image of the OS disk, and only with --image. */
+  /** Old definitions record only the image of the OS disk, and only after --image. */
   #noteImage(disk: Disk, image: string): void {
     const { osdisk, custom } = this.#old;
     const origin = disk.origin ??

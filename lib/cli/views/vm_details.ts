@@ -225,7 +225,7 @@ export function vmRecord(
     hostuuid: vm.host,
     guard: vm.guard || null,
     def: definitionTree(vm.def),
-    // Not in `def`, which scripts give to other VMs and to older clients.
+    // Not in `def`, which scripts give to other VMs.
     devices: [
       ...allDisks(vm.def).map(({ id = null, label = null, path }) => ({ id, name: label, path })),
       ...vm.def.nets.map(({ id = null, label = null, mac }) => ({ id, name: label, mac })),

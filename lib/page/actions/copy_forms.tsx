@@ -98,7 +98,6 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
           uuid,
           body: {
             ...body,
-            // Older hosts refuse these fields.
             incremental: body.incremental || undefined,
             compress: body.compress || undefined,
             exclude: excluded(body.exclude),

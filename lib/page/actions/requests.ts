@@ -52,11 +52,11 @@ export function changeEach<R extends VmRoute>(vms: readonly VmRow[], route: R, o
   const isLatest = ({ uuid }: VmRow) => awaited.get(uuid) === mark;
   inBackground((async () => {
     const endings = await submit(vms, route, o);
-    // Hosts of earlier versions do not have this route.
-    const old = vms.filter((vm) =>
+    // openSUSE/virtx does not have this route.
+    const onPrototype = vms.filter((vm) =>
       route.endsWith("/restart") && cluster.vms.has(vm.uuid) && Object(endings.get(vm)?.error).status === 404
     );
-    for (const [vm, ending] of await fromTab(old, (vm) => restartInSteps(vm, isLatest), o)) {
+    for (const [vm, ending] of await fromTab(onPrototype, (vm) => restartOnPrototype(vm, isLatest), o)) {
       endings.set(vm, ending);
     }
     for (const vm of vms.filter(isLatest)) awaited.delete(vm.uuid);
@@ -163,9 +163,9 @@ export function namesOf(vms: readonly VmRow[]): string {
 }
 
 /** @param isLatest tells whether the user has asked for nothing else of the VM since */
-async function restartInSteps(vm: VmRow, isLatest: (vm: VmRow) => boolean): Promise<Outcome | undefined> {
+async function restartOnPrototype(vm: VmRow, isLatest: (vm: VmRow) => boolean): Promise<Outcome | undefined> {
   const { uuid, name } = vm;
-  tell("info", `The host of ${name} has an older version, so keep this page open until it has restarted.`);
+  tell("info", `The host of ${name} runs openSUSE/virtx, so keep this page open until it has restarted.`);
   await carryOut("DELETE /vms/{uuid}/runstate/boot", { uuid, body: { force: 0 } });
   const deadline = Date.now() + SHUTDOWN_S * 1_000;
   setTimeout(() => clusterChange.set(), (SHUTDOWN_S + 1) * 1_000);

@@ -88,7 +88,7 @@ export function Serial({ vm: { uuid }, vm, notes }: ConsoleProps) {
   );
 }
 
-/** Empty if there is none, as on hosts of earlier versions. */
+/** Empty if there is none, as on openSUSE/virtx. */
 async function readLog(uuid: string): Promise<Uint8Array> {
   const read = async () => await (await request("GET /vms/{uuid}/console/log", { uuid })).arrayBuffer();
   return new Uint8Array(await read().catch(() => new ArrayBuffer()));

@@ -60,7 +60,7 @@ export function call<R extends Route>(route: R, input: InputOf<R>, etag?: string
 
 /**
  * Reads the object again just before the change, which is not atomic. For where If-Match cannot help: the
- * object did not exist, or an older host carries the change out.
+ * object did not exist, or openSUSE/virtx carries the change out.
  */
 export function unlessChanged<Result, T>(
   change: Call<Result>,

@@ -79,7 +79,7 @@ async function sourcesOf(
     ({ items }) => items,
     (error) => {
       if (!(error instanceof VirtxError)) throw error;
-      // An older server has no copies, and the search itself reports a role that is too low.
+      // The search itself reports a role that is too low.
       if (isAway(error) || error.kind === "storage") {
         err.line(`The logs of hosts that are down or removed are missing: ${sanitize(error.message)}`);
       }
@@ -125,7 +125,7 @@ async function vmsCalled(
     if (earlier.size > 0) err.line(`An earlier VM had this name too; see ${advice}`);
     return [current.uuid];
   }
-  // Older versions have recorded no names, but the trash has.
+  // Old entries of the log have no names, but the trash has.
   const trash = await cluster.call("GET /trash", { timeoutMs: DELETED_LOOKUP_MS })
     .catch((error) => error instanceof VirtxError ? undefined : Promise.reject(error));
   for (const { name, vm } of trash?.items ?? []) if (name === ref) earlier.add(vm);
@@ -143,11 +143,9 @@ function reportProblems({ err }: Context, found: readonly AuditFindings[]): bool
   const failures = found.flatMap(({ failures }) => failures);
   const lines = new Set(flaws.map((log) => `${logOf(log)} was changed ${log.flaw}`));
   for (const { error, ...log } of failures) {
-    // A role that is too low, for example, is the same on all hosts. Older ones refuse the new filters.
-    const isOlder = error instanceof VirtxError &&
-      error.issues.some(({ field }) => /(name|until)$/.test(field));
-    if (!isAway(error) && !isOlder && !log.isCopy) throw error;
-    lines.add(`${logOf(log)} is missing: ${isOlder ? "its version lacks that filter" : errorMessage(error)}`);
+    // A role that is too low, for example, is the same on all hosts.
+    if (!isAway(error) && !log.isCopy) throw error;
+    lines.add(`${logOf(log)} is missing: ${errorMessage(error)}`);
   }
   for (const line of lines) err.line(sanitize(line));
   return flaws.length === 0 && failures.every(({ isCopy }) => isCopy);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { errorMessage, isNotFound, VirtxError } from "../../../model/error.ts";
+import { errorMessage, VirtxError } from "../../../model/error.ts";
 import { AuthorityFile } from "../../../pki/authority_file.ts";
 import { parseRotation } from "../../../pki/authority_rotation.ts";
 import { type Backup, sealBackup } from "../../../pki/backup.ts";
@@ -38,8 +38,8 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const { certificate } = parseRotation(backup.rotation ?? "")?.next ?? backup.authority;
   await (await context.cluster()).call("PUT /cluster/ca/backup", { body: { certificate } }).catch((error) => {
-    // The file is written all the same. Earlier versions keep no record.
-    if (!isNotFound(error)) context.err.line(sanitize(`Warning: ${errorMessage(error)}`));
+    // The file is written all the same.
+    context.err.line(sanitize(`Warning: ${errorMessage(error)}`));
   });
   if (!context.options.quiet) {
     context.err.line(

@@ -21,7 +21,7 @@ export async function run({ cluster, printer, out }: Context): Promise<ExitCode>
     "Machine types": cpu.machines.join(", "),
     "Not compared": cpu.skipped.length === 0
       ? ""
-      : `${cpu.skipped.join(", ")} (earlier version, or another architecture or accelerator)`,
+      : `${cpu.skipped.join(", ")} (openSUSE/virtx, or another architecture or accelerator)`,
   }).filter(([, text]) => text !== "");
   await printer.one(
     { name: () => cpu.model, record: () => ({ ...cpu }) },

@@ -60,7 +60,7 @@ export async function run(context: Context): Promise<ExitCode> {
   const gone = hosts.filter((host) => host.gone);
   const differing = differentStorage(hosts);
   const versions = Map.groupBy(active, hostVersionText);
-  const legacy = active.filter(({ runs }) => runs !== "");
+  const prototypes = active.filter(({ runs }) => runs === "prototype");
   const unsigned = hosts.filter((host) => host.unsigned);
   const disordered = hosts.filter((host) => !isInOrder(host));
   const maintained = hosts.filter(({ uuid }) => settings.get(uuid)?.maintenance);
@@ -95,7 +95,7 @@ export async function run(context: Context): Promise<ExitCode> {
     pools: pools.map(poolRecord),
     operations: operations.items.length,
     silent: operations.missing.map(({ name }) => name),
-    heedless: Object.fromEntries(legacy.map(({ name, runs }) => [name, runs])),
+    heedless: Object.fromEntries(prototypes.map(({ name, runs }) => [name, runs])),
     unsigned: unsigned.map(({ name }) => name),
     faults: faults.map(({ reason }) => reason),
     problems: problems.map(problemRecord),
@@ -137,7 +137,9 @@ export async function run(context: Context): Promise<ExitCode> {
     ...differing.length > 0
       ? [["Not shared", `/vms is not the same on ${storagesOf(differing)}`, "red"] as const]
       : [],
-    ...legacy.length > 0 ? [["Ownership not enforced", legacyText(legacy), "yellow"] as const] : [],
+    ...prototypes.length > 0
+      ? [["Ownership not enforced", prototypeText(prototypes), "yellow"] as const]
+      : [],
     ...unsigned.length > 0
       ? [
         [
@@ -197,10 +199,8 @@ function versionLine(versions: ReadonlyMap<string, readonly HostItem[]>): Detail
 }
 
 /** Explains what does not work as long as these hosts are in the cluster. */
-function legacyText(hosts: readonly HostItem[]): string {
-  const names = hosts.map(({ name, runs }) =>
-    `${name} (${runs === "prototype" ? "prototype" : "earlier version"})`
-  );
+function prototypeText(hosts: readonly HostItem[]): string {
+  const names = hosts.map(({ name }) => `${name} (prototype)`);
   return `by ${names.join(", ")}: the records of who has a VM or a disk, and the trash. ` +
     "Two hosts may use the same disk, and files that are deleted there cannot be restored";
 }

@@ -26,10 +26,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
   }
   const cluster = await context.cluster();
-  const { uuid, name, memoryheadroom } = await cluster.findHost(input.required("host"));
+  const { uuid, name, runs } = await cluster.findHost(input.required("host"));
   await cluster.call("PUT /hosts/{uuid}/settings", { uuid, body });
-  const isIgnored = memoryheadroom === undefined && typeof (memoryreserve ?? memoryovercommit) === "number";
-  const note = isIgnored ? "; memory limits apply once it runs version 0.5.0 or later" : "";
+  const isIgnored = runs === "prototype" && typeof (memoryreserve ?? memoryovercommit) === "number";
+  const note = isIgnored ? "; memory limits apply once it runs virtxd" : "";
   context.printer.done({ name, uuid, ...body }, `${name}: changed${note}`);
   return ExitCode.ok;
 }

@@ -4,7 +4,6 @@ import { isAbsolute } from "../../../posix/local_path.ts";
 import { looseFields } from "../../../std/fields.ts";
 import { changeEach } from "../../changes/bulk.ts";
 import type { Cluster } from "../../../client/cluster.ts";
-import { ifAnswered } from "../../../client/optional.ts";
 import { type Architecture, architectureNamed } from "../../../model/architecture.ts";
 import { catalogueArchitecture, catalogueImages, chooseImage } from "../../changes/catalogue.ts";
 import { withUpload } from "../../changes/upload.ts";
@@ -14,12 +13,9 @@ import type { Input } from "../../core/input.ts";
 import { sourcePath } from "../../core/source_path.ts";
 import { formatSize } from "../../output/units.ts";
 
-/** Older hosts refuse the field, so it is only sent in a cluster that has arm64 hosts. */
 async function recordedArchitecture(cluster: Cluster, input: Input): Promise<Architecture | undefined> {
   if (!input.flag("arch") && !input.flag("catalogue")) return undefined;
-  const arch = architectureNamed(await catalogueArchitecture(cluster, input));
-  const hosts = await ifAnswered(cluster.hosts()) ?? [];
-  return hosts.some(({ cpuarch }) => cpuarch.arch === "aarch64") ? arch : undefined;
+  return architectureNamed(await catalogueArchitecture(cluster, input));
 }
 
 /** `image add`. */

@@ -57,13 +57,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   });
 }
 
-/** Scripts for earlier versions only expect the files. They pass none of the flags that ask for an undo. */
+/** A script only gets the files, unless it passes a flag that asks for an undo. */
 function isUndone(context: Context, input: Input, entry: Entry): boolean {
   if (entry.definition || input.flag("files-only")) return false;
-  if (entry.kind === undefined && input.flag("yes")) {
-    const why = "the queried host is not upgraded; ask another (--server), or use --files-only";
-    throw new VirtxError("conflict", `Cannot undo trash entry ${entry.id}: ${why}`);
-  }
   if (!canUndo(entry)) return false;
   if (input.flag("yes") || input.flag("dry-run") || canAsk(context) || entry.files.length === 0) return true;
   context.err.line(
@@ -107,29 +103,19 @@ async function restore(
   signal: AbortSignal,
 ): Promise<Result> {
   const request = { uuid: entry.id, body };
-  try {
-    if (isDryRun) {
-      const { headers } = await cluster.dryRun(requestFor("POST /trash/{uuid}/restore", request));
-      const warning = warningIn(headers);
-      return {
-        said: `would be restored, with ${counted(entry.files.length, "file")}${warning && `; ${warning}`}`,
-        details: { vmuuid: entry.vm },
-      };
-    }
-    const restored = await cluster.call("POST /trash/{uuid}/restore", { ...request, signal });
+  if (isDryRun) {
+    const { headers } = await cluster.dryRun(requestFor("POST /trash/{uuid}/restore", request));
+    const warning = warningIn(headers);
     return {
-      said: wordsFor(restored, body.name),
-      details: { vmuuid: restored.vm || entry.vm, files: restored.files },
+      said: `would be restored, with ${counted(entry.files.length, "file")}${warning && `; ${warning}`}`,
+      details: { vmuuid: entry.vm },
     };
-  } catch (error) {
-    const unknown = error instanceof VirtxError &&
-      error.issues.find(({ field }) => field === "name" || field === "remove_nets");
-    if (!unknown) throw error;
-    const flag = unknown.field === "name" ? "--name" : "--remove-net";
-    throw new VirtxError("invalid", `${flag} needs a host that is upgraded; choose one with --host`, {
-      cause: error,
-    });
   }
+  const restored = await cluster.call("POST /trash/{uuid}/restore", { ...request, signal });
+  return {
+    said: wordsFor(restored, body.name),
+    details: { vmuuid: restored.vm || entry.vm, files: restored.files },
+  };
 }
 
 function wordsFor({ vm, files, warnings }: RestoredVm, name: string | undefined): string {

@@ -24,7 +24,7 @@ import { stopFirst, stopOptionsOf } from "../../changes/power.ts";
 import { confirm } from "../../changes/prompt.ts";
 import { selectVms } from "../../changes/select.ts";
 import { trashOf } from "../../changes/update.ts";
-import { lacksWorkflow, tryWorkflow } from "../../changes/workflow.ts";
+import { carryOutUnlessPrototype } from "../../changes/workflow.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -102,7 +102,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     title: `Deleting ${vm.name}`,
     ...requestFor("DELETE /vms/{uuid}", {
       uuid: vm.uuid,
-      // Earlier versions refuse this field. They have no trash, so the disks are removed at once anyway.
+      // Without a trash, the disks are removed at once anyway.
       body: { deletestorage, wipe, wiperate, stop, ...(now && (hours.get(vm.host) ?? 0) > 0 && { now }) },
     }),
     done: (result, warning) =>
@@ -118,7 +118,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const changeOf = (vm: VmItem): Change => deleting(vm, OFF.includes(vm.runstate) ? undefined : stop);
   return await doEach({ context, input, cluster, vms, changeOf }, async (vm, options) => {
     if (stop && !OFF.includes(vm.runstate)) {
-      const deleted = await tryWorkflow(deleting(vm, stop), options);
+      const deleted = await carryOutUnlessPrototype(deleting(vm, stop), options);
       if (deleted) return deleted;
       await stopFirst(vm, stop, options, ", so it is not deleted");
     }
@@ -180,7 +180,6 @@ async function tryOut(
       );
       if (warning !== "" && !(quiet && isPlain)) say(warning);
     } catch (error) {
-      if (lacksWorkflow(error)) return;
       const losses = isPlain && !quiet ? await deletionWarning(cluster, uuid, body) : undefined;
       if (losses) say(losses);
       throw error;

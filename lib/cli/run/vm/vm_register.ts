@@ -14,12 +14,7 @@ import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
 import { sanitize } from "../../output/sanitize.ts";
 
-/** Descriptions of the results of a registration. Only earlier versions tell "locked" without a warning. */
-const RESULTS: Readonly<Record<string, string>> = {
-  defined: "defined in libvirt from the registry",
-  locked: "defined in libvirt from the registry, which has no passwords: nobody can open its screen until " +
-    "virsh edit sets a new passwd without passwdValidTo",
-};
+const DEFINED = "defined in libvirt from the registry";
 
 /** `vm register`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -38,9 +33,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     title: `Registering ${vm.name}`,
     ...requestFor("PUT /vms/{uuid}/register", { uuid: vm.uuid, body: { host } }),
     done: (result, warning) =>
-      warning === ""
-        ? typeof result === "string" && RESULTS[result] || "registered"
-        : `${RESULTS.defined}; ${warning}`,
+      warning !== "" ? `${DEFINED}; ${warning}` : result === "defined" ? DEFINED : "registered",
     begun: "registering",
   }, { context, cluster, tracker, noWait: false });
   tracker.report(outcome);

@@ -11,7 +11,7 @@ import { starting, stopFirst, stopOptionsOf } from "../../changes/power.ts";
 import { selectVms } from "../../changes/select.ts";
 import { Detached } from "../../changes/task.ts";
 import type { Tracker } from "../../changes/tracker.ts";
-import { lacksWorkflow, showPlan } from "../../changes/workflow.ts";
+import { isPrototypeRefusal, showPlan } from "../../changes/workflow.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
@@ -54,9 +54,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   });
 }
 
-/** Whether the VM's host is too old to restart it, so that this client has to stop and start it. */
+/** Whether the VM's host runs openSUSE/virtx, so that this client has to stop and start it. */
 function lacksRoute(error: unknown): boolean {
-  return lacksWorkflow(error) ||
+  return isPrototypeRefusal(error) ||
     error instanceof VirtxError && error.code === "not_found";
 }
 

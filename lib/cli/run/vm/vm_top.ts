@@ -54,7 +54,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   });
 }
 
-/** Asks each host that has VMs. One may be away, or of an earlier version. */
+/** Asks each host that has VMs. One may be away, or run openSUSE/virtx. */
 async function allGuests(cluster: Cluster): Promise<{ guests: NamedUsage[]; silent: { name: string }[] }> {
   const { vms, hostName } = await directoryOf(cluster);
   const names = new Map(vms.map(({ uuid, name }) => [uuid, name]));

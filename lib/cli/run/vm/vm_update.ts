@@ -6,7 +6,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { allDisks, isWritten, type Vmdef } from "../../../model/vm.ts";
 import { carryOut, type Change, isNoWait } from "../../changes/change.ts";
 import { stopOptionsOf } from "../../changes/power.ts";
-import { lacksWorkflow } from "../../changes/workflow.ts";
+import { isPrototypeRefusal } from "../../changes/workflow.ts";
 import { Tracker } from "../../changes/tracker.ts";
 import {
   dryRun,
@@ -119,10 +119,10 @@ async function updateOne(context: Context, input: Input, vm: Named): Promise<Exi
   for (const note of context.options.quiet ? [] : notes) context.err.line(sanitize(note));
   const change = changeFor(vm, read, after, input);
   const explained = (error: unknown) =>
-    change.hasSteps && lacksWorkflow(error)
+    change.hasSteps && isPrototypeRefusal(error)
       ? new VirtxError(
         "unimplemented",
-        `The host of VM "${vm.name}" is too old for --restart; use vm restart`,
+        `The host of VM "${vm.name}" runs openSUSE/virtx, which has no --restart; use vm restart`,
       )
       : error;
   if (input.flag("dry-run")) {

@@ -10,7 +10,7 @@ import { given } from "../../../std/given.ts";
 /** No file has a password or an invitation. A new account gets its link from `virtx user reset`. */
 export const KINDS: readonly Kind[] = [namedObject("user", {
   async list(site) {
-    // An export must also work against an older host, and in a cluster that is not secured.
+    // An export must also work against openSUSE/virtx, and in a cluster that is not secured.
     const listing = site.cluster.call("GET /users").catch(ignoring("not_found", "unimplemented"));
     return (await listing)?.items.map(({ id, name, role, scope, team, disabled }) => (
       { id, name, role, team, disabled, scope: scope && !team ? scopeInFile(scope, site) : undefined }
@@ -35,7 +35,7 @@ export const KINDS: readonly Kind[] = [namedObject("user", {
       role: String(role),
       team: team ? String(team) : undefined,
       scope: hasScope ? await scopeFromFile(scope, site) : undefined,
-      // Older hosts refuse the field.
+      // Only sent if it changes.
       disabled: Boolean(disabled) === Boolean(item?.disabled) ? undefined : Boolean(disabled),
     });
     return item

@@ -10,13 +10,13 @@ import type { View } from "../../../cli/output/printer.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import type { AccountSession, EnrolmentOffer } from "../../../model/api.gen.ts";
-import { ignoring, VirtxError } from "../../../model/error.ts";
+import { VirtxError } from "../../../model/error.ts";
 import { passwordProblem } from "../model/password_rules.ts";
 import { FREE_FAILURES, wrongCodesAdvice } from "../model/wrong_codes.ts";
 
 const CODE_PROMPT = "Code from your authenticator app, or a recovery code: ";
 
-/** See LoginMethod. Without --user, a pipe has a token, as it always had. */
+/** See LoginMethod. Without --user, a pipe has a token. */
 export async function logIn(context: Context, input: Input, anonymous: Cluster): Promise<string | undefined> {
   const name = input.string("user") ?? await askForName(context, anonymous);
   if (!name) {
@@ -35,9 +35,8 @@ export async function logIn(context: Context, input: Input, anonymous: Cluster):
 
 async function askForName(context: Context, anonymous: Cluster): Promise<string | undefined> {
   if (!canAsk(context)) return undefined;
-  // Earlier versions lack the route.
-  const policy = await anonymous.call("GET /login/policy").catch(ignoring("not_found", "unauthenticated"));
-  if (!policy?.accounts) return undefined;
+  const policy = await anonymous.call("GET /login/policy");
+  if (!policy.accounts) return undefined;
   context.err.write("User name (none to use a token): ");
   const name = await readLine(context.signal);
   context.signal.throwIfAborted();

@@ -94,7 +94,7 @@ export async function remove(context: Context, input: Input): Promise<ExitCode> 
   const name = input.required("user");
   const revokes = input.flag("revoke");
   const isDryRun = input.flag("dry-run");
-  // Earlier versions lack the route. If it is the user that is missing, the deletion says so.
+  // If the user is missing, the deletion says so.
   const made = await cluster.call("GET /users/{name}/credentials", { name }).catch(ignoring("not_found"));
   const request = { name, query: revokes ? { revoke: true } : {} };
   const answer = isDryRun

@@ -14,7 +14,6 @@ import { countOf } from "../../../cli/output/units.ts";
 import { eitherFlag } from "../../../cli/changes/either_flag.ts";
 import { showWarning } from "../../../cli/changes/answer_warning.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
-import { isInvalid } from "../../../model/error.ts";
 
 /** `backup job set`. */
 export async function set(context: Context, input: Input): Promise<ExitCode> {
@@ -54,8 +53,7 @@ export async function list({ cluster, printer, err, options }: Context): Promise
 /** `backup job uncovered`. */
 export async function uncovered({ cluster: connect, printer, err, options }: Context): Promise<ExitCode> {
   const cluster = await connect();
-  const { uncovered, skipped = [] } = await cluster.call("GET /backup-jobs", { query: { skipped: true } })
-    .catch((error) => isInvalid(error) ? cluster.call("GET /backup-jobs") : Promise.reject(error)); // an older host
+  const { uncovered, skipped = [] } = await cluster.call("GET /backup-jobs", { query: { skipped: true } });
   await printer.list({
     name: ({ name }) => name,
     columns: [{ heading: "NAME", text: ({ name }) => name }, { heading: "UUID", text: ({ uuid }) => uuid }],

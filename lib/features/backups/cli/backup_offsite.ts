@@ -84,8 +84,7 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
       const hint = better ? `; --backup ${better.name} chooses the latest one that is not` : "";
       context.err.line(sanitize(`Warning: backup ${latest.name} of ${name} is ${latest.state}${hint}.`));
     }
-    // Older hosts refuse the snapshot, and name no cluster.
-    return { uuid, name, backup: latest.name, snapshot: cluster ? snapshot : undefined };
+    return { uuid, name, backup: latest.name, snapshot };
   });
   if (vms.length === 0) throw new VirtxError("no_such_backup", `Target "${target}" has no backups`);
   return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
@@ -164,14 +163,11 @@ async function namedBackups(
   const names = [...input.words("backup"), ...input.strings("backup")];
   const cluster = await context.cluster();
   const query = { asof: asOfIn(input) };
-  const { items: all, asof } = await cluster.call("GET /backup-targets/{name}/backups", {
+  const { items: all } = await cluster.call("GET /backup-targets/{name}/backups", {
     name,
     query,
     timeoutMs,
   });
-  if (asof !== query.asof) {
-    throw new VirtxError("unimplemented", "Cannot use --as-of until the host is upgraded");
-  }
   const items = all.filter((one) => writer === undefined || isWrittenBy(one, writer));
   if (writer !== undefined && items.length === 0) {
     const there = all.length > 0 ? `; it has ${countByWriter(all)}` : "";

@@ -17,8 +17,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { printer } = context;
   const name = input.required("name");
   const cluster = await context.cluster();
-  // An older host fails here, before the run is requested.
-  if (input.flag("wait")) await cluster.call("GET /backup-jobs/{name}/run", { name });
   await cluster.call("POST /backup-jobs/{name}/run", { name });
   if (!input.flag("wait")) {
     printer.done({ name }, `${name}: starts within 30 seconds; see virtx operation list`);

@@ -26,7 +26,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const options = {
     pool,
     full: input.flag("full"),
-    // Older hosts refuse these fields.
     incremental: input.flag("incremental") || undefined,
     compress: input.flag("compress") || undefined,
     deadline: deadlineMs && Math.ceil(deadlineMs / 1_000),

@@ -12,7 +12,7 @@ import { findPool, isPool } from "../../../client/pools.ts";
 import { readAs } from "../../../client/read.ts";
 import { type BodyOf, requestFor } from "../../../client/routes.ts";
 import type { ClusterTestCheck } from "../../../model/api.gen.ts";
-import { isNotFound, orFailure, VirtxError } from "../../../model/error.ts";
+import { orFailure, VirtxError } from "../../../model/error.ts";
 import { followTest, inTableOrder, tally } from "../client/follow.ts";
 import { PARALLEL_MAX } from "../model/checks.ts";
 
@@ -91,17 +91,10 @@ async function optionsOf(cluster: Cluster, input: Input): Promise<BodyOf<"POST /
 
 /** Returns the ID of the test. */
 async function begin(cluster: Cluster, body: BodyOf<"POST /cluster/tests">): Promise<string> {
-  try {
-    const reply = await cluster.change(requestFor("POST /cluster/tests", { body }), {
-      headers: { prefer: "respond-async" },
-    });
-    return readAs("TrackedOperation", reply.body).id;
-  } catch (cause) {
-    if (!isNotFound(cause)) throw cause;
-    throw new VirtxError("unimplemented", "Cannot test the cluster: upgrade the host that answers first", {
-      cause,
-    });
-  }
+  const reply = await cluster.change(requestFor("POST /cluster/tests", { body }), {
+    headers: { prefer: "respond-async" },
+  });
+  return readAs("TrackedOperation", reply.body).id;
 }
 
 async function print({ printer, out }: Context, checks: readonly ClusterTestCheck[]): Promise<void> {

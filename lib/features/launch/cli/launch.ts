@@ -18,7 +18,7 @@ import { ifAnswered } from "../../../client/optional.ts";
 import { type ApiRequest, requestFor } from "../../../client/routes.ts";
 import type { LaunchChoices, LaunchImage } from "../../../model/api.gen.ts";
 import { withFreeNumbers } from "../../../model/definition/free_paths.ts";
-import { isNotFound, VirtxError } from "../../../model/error.ts";
+import { VirtxError } from "../../../model/error.ts";
 import { networkOf } from "../../../model/network.ts";
 import type { Vmdef } from "../../../model/vm.ts";
 import {
@@ -37,11 +37,7 @@ import { createKey, findPublicKey } from "./ssh_key.ts";
 export async function run(context: Context, input: Input): Promise<ExitCode> {
   const ssh_timeout = sshTimeoutS(input);
   const cluster = await context.cluster();
-  const choices = await cluster.call("GET /launch").catch((error) => {
-    throw isNotFound(error)
-      ? new VirtxError("conflict", "This host is too old for launch; upgrade it")
-      : error;
-  });
+  const choices = await cluster.call("GET /launch");
   const isMixed = new Set(choices.images.flatMap(({ arch }) => arch ?? [])).size > 1;
   const namedHost = isMixed ? input.string("host") : undefined;
   const hostArch = namedHost === undefined ? undefined : (await cluster.findHost(namedHost)).cpuarch.arch;

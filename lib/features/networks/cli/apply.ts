@@ -1,32 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requestFor } from "../../../client/routes.ts";
-import { ignoring, VirtxError } from "../../../model/error.ts";
 import { given } from "../../../std/given.ts";
 import { type Fields, isAwaited, type Kind, requireNone, type Site } from "../../../cli/apply/kind.ts";
 import { clusterObject, type ObjectApi } from "../../../cli/apply/objects.ts";
 import { inListsOf, readRules } from "./apply_rules.ts";
 import type { Positioned } from "../../../std/inserted.ts";
 import { checkState, tagsKept } from "./apply_checks.ts";
-import { ifAnswered } from "../../../client/optional.ts";
 import { namedVms, uuidOfVm } from "../../../cli/apply/vm_names.ts";
 
 /** Objects may name each other, so no order suits the server's check. apply_references.ts checks them. */
-async function deferring({ cluster }: Site): Promise<{ readonly defer_references?: true }> {
-  // Older hosts know neither this route nor the parameter.
-  return await ifAnswered(cluster.call("GET /port-forwards")) ? { defer_references: true } : {};
-}
-
-/** Older hosts have no objects of the newer kinds. */
-async function itemsIfKnown<T>(listing: Promise<{ readonly items: readonly T[] }>): Promise<readonly T[]> {
-  return (await listing.catch(ignoring("not_found", "unimplemented")))?.items ?? [];
-}
+const DEFERRING = { defer_references: true } as const;
 
 const NETWORK: Partial<ObjectApi> = {
-  write: async (name, body, site) =>
+  write: (name, body, site) =>
     requestFor("PUT /networks/{name}", {
       name,
       body,
-      query: { ...await deferring(site), replaces: site.replaced?.name },
+      query: { ...DEFERRING, replaces: site.replaced?.name },
     }),
   complete: ({ driver = "overlay", ...fields }, _, { mtu, subnet, subnet6 } = {}) => ({
     driver,
@@ -38,20 +28,14 @@ const NETWORK: Partial<ObjectApi> = {
 };
 
 const FIREWALL: Partial<ObjectApi> = {
-  write: async (name, body, site) =>
-    requestFor("PUT /firewalls/{name}", { name, body, query: await deferring(site) }),
-  remove: async (name, site) =>
-    requestFor("DELETE /firewalls/{name}", { name, query: await deferring(site) }),
-  async complete(fields, site, now): Promise<Fields> {
+  write: (name, body) => requestFor("PUT /firewalls/{name}", { name, body, query: DEFERRING }),
+  remove: (name) => requestFor("DELETE /firewalls/{name}", { name, query: DEFERRING }),
+  complete(fields, _site, now): Fields {
     const rules = readRules(fields).map(({ rule }) => rule);
     const isDescribed = [rules, now?.rules, now?.deny].flat().some((rule) => Object(rule).description);
-    const described = isDescribed && await storesDescriptions(site);
-    if (isDescribed && !described) {
-      site.warn("the host is too old to store the descriptions of firewall rules");
-    }
     // The API keeps a description that a request leaves out.
     const sent = rules.map(({ description = "", ...rule }): Fields =>
-      described ? { ...rule, description } : rule
+      isDescribed ? { ...rule, description } : rule
     );
     const deny = sent.filter(isDenying);
     return {
@@ -83,13 +67,9 @@ const FIREWALL: Partial<ObjectApi> = {
   },
 };
 
-const ADDRESS_SET: Partial<ObjectApi> = {
-  list: ({ cluster }) => itemsIfKnown(cluster.call("GET /address-sets")),
-};
-
 const FORWARD: Partial<ObjectApi> = {
   list: async (site) =>
-    (await itemsIfKnown(site.cluster.call("GET /port-forwards"))).map((one) => ({
+    (await site.cluster.call("GET /port-forwards")).items.map((one) => ({
       ...one,
       vm: vmName(one.vm, site),
     })),
@@ -149,21 +129,9 @@ function shownRules(rules: unknown): readonly Fields[] {
   );
 }
 
-/** Older hosts refuse the field. */
-async function storesDescriptions({ cluster }: Site): Promise<boolean> {
-  const rules = [{ direction: "in", protocol: "any", description: "" }];
-  try {
-    await cluster.dryRun(requestFor("PUT /firewalls/{name}", { name: "probe", body: { rules } }));
-    return true;
-  } catch (error) {
-    if (!(error instanceof VirtxError)) throw error;
-    return error.kind !== "invalid";
-  }
-}
-
 export const KINDS: readonly Positioned<Kind>[] = [
   { ...clusterObject("network", "/networks", NETWORK), checkState, before: "preset" },
-  { ...clusterObject("address-set", "/address-sets", ADDRESS_SET), before: "preset" },
+  { ...clusterObject("address-set", "/address-sets"), before: "preset" },
   { ...clusterObject("firewall", "/firewalls", FIREWALL), reshape: inListsOf, before: "preset" },
   clusterObject("port-forward", "/port-forwards", FORWARD),
 ];

@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ignoring } from "../../../model/error.ts";
 import { networkOf } from "../../../model/network.ts";
 import { listed } from "../../../std/listed.ts";
 import type { Planned, Refuse, Site } from "../../../cli/apply/kind.ts";
@@ -45,9 +44,7 @@ async function checkUnused(
 ): Promise<void> {
   const { kind, name } = step;
   const route = kind === "network" ? "GET /networks/{name}/vms" : "GET /firewalls/{name}/vms";
-  // Older hosts only tell when it is deleted.
-  const { items = [] } =
-    await site.cluster.call(route, { name }).catch(ignoring("not_found", "unimplemented")) ?? {};
+  const { items } = await site.cluster.call(route, { name });
   const byUuid = new Map(vms.map((vm) => [vm.uuid, vm]));
   const kept = tagsKept(site);
   const naming: string[] = [];

@@ -109,7 +109,7 @@ export async function get({ cluster, printer }: Context, input: Input): Promise<
 function edited(old: Content, input: Input): BodyOf<"PUT /firewalls/{name}"> {
   const lacking = (quoted: string): string => `the group has no ${quoted}; see virtx firewall get`;
   const rules = DIRECTIONS.flatMap((way) => {
-    // The server keeps descriptions, and older ones refuse them.
+    // The server keeps descriptions.
     const had = allRules(old).filter(({ direction }) => direction === way).map((
       { description: _, ...rule },
     ) => rule);

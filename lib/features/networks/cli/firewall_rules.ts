@@ -41,7 +41,7 @@ export function describedText(rule: Rule): string {
     (rule.description === undefined ? "" : ` # ${rule.description.replace(/\s/g, " ")}`.trimEnd());
 }
 
-/** Sorts rules into the API's lists. Older hosts refuse `deny`, so it is only sent if it matters. */
+/** Sorts rules into the API's lists. `deny` is only sent if it matters. */
 export function ruleLists(
   all: readonly Rule[],
   old?: RuleLists,

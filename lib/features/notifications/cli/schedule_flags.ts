@@ -3,7 +3,7 @@ import type { Input } from "../../../cli/core/input.ts";
 import { durationOf } from "../../../cli/output/units.ts";
 import type { NotifyUpdate } from "../../../model/api.gen.ts";
 
-/** What a target gets at intervals. A flag that is missing stays undefined, which older hosts accept. */
+/** What a target gets at intervals. A flag that is missing stays undefined. */
 export function scheduleIn(input: Input): Pick<NotifyUpdate, "remind" | "summary" | "heartbeat"> {
   const seconds = (flag: string): number | undefined => {
     const ms = durationOf(input.string(flag), `--${flag}`);

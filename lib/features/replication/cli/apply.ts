@@ -61,7 +61,7 @@ type Source = Fields & { readonly name: string; readonly uuid: string };
  * outlasts the VM, whose name may pass to another one.
  */
 async function sourcesIn({ cluster, directory, newVms }: Site): Promise<readonly Source[]> {
-  // Older hosts have no replicas.
+  // openSUSE/virtx has no replicas.
   const listing = await cluster.call("GET /replicas").catch(ignoring("not_found", "unimplemented"));
   const sources = listing?.items.filter(({ role }) => role === "source") ?? [];
   const names = new Map([...sources, ...directory.vms].map(({ uuid, name }) => [uuid, name]));
@@ -115,7 +115,7 @@ function withSettings(
     ...rest,
     remote,
     every: intervalText(secondsOf(every)),
-    // The lists omit the default, and older hosts refuse the field.
+    // The lists omit the default.
     ...(verify !== verifyText() || now?.verify !== undefined) && { verify },
     ...(startalone !== false || now?.startalone !== undefined) && { startalone },
     bandwidth: typeof bandwidth === "string" ? sizeOf(bandwidth, "bandwidth") : bandwidth,

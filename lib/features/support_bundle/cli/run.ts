@@ -57,9 +57,7 @@ async function readersOf(cluster: Cluster, wanted: readonly string[]): Promise<R
     readCluster: (route, timeoutMs) => cluster.call(route, { timeoutMs }),
     readHost: (uuid, timeoutMs) =>
       cluster.call("GET /hosts/{uuid}/support", { uuid, timeoutMs }).catch((error) => {
-        throw isNotFound(error)
-          ? new VirtxError("unimplemented", "that host or the one that answers is too old")
-          : error;
+        throw isNotFound(error) ? new VirtxError("unimplemented", "that host runs openSUSE/virtx") : error;
       }),
   };
 }

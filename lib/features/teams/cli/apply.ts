@@ -7,7 +7,7 @@ import { withTeamTag } from "../model/hand_over.ts";
 
 export const KINDS: readonly Kind[] = [clusterObject("team", "/teams", {
   async list(site) {
-    // An export must also work against an older host, and in a cluster that is not secured.
+    // An export must also work against openSUSE/virtx, and in a cluster that is not secured.
     const listing = site.cluster.call("GET /teams").catch(ignoring("not_found", "unimplemented"));
     return (await listing)?.items.map(({ name, scope }) => ({ name, scope: scopeInFile(scope, site) })) ?? [];
   },

@@ -55,7 +55,7 @@ export async function loginTo(
     jump === undefined ? orRefusal(cluster.call("GET /vms/{uuid}/tunnel/target", { uuid })) : undefined,
   ]);
   const isConfirmed = target !== undefined && !(target instanceof VirtxError) && ADDRESS.test(target.address);
-  // Viewers get no tunnel, nor do guests on an older host or in a VLAN that their host is not in.
+  // Viewers get no tunnel, nor do guests on openSUSE/virtx or in a VLAN that their host is not in.
   const { address, options } = isConfirmed
     ? {
       address: target.address,
