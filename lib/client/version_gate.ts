@@ -42,7 +42,7 @@ export class VersionGate {
       if (error instanceof AnswerError && !error.isProblem) return undefined;
       throw error;
     });
-    if (typeof version === "string" && isTooOld(version)) {
+    if (isOldRelease(version)) {
       throw new VirtxError(
         "refused",
         `The server at ${this.endpoint} runs virtxd ${version}, which is too old for this client; ` +
@@ -53,10 +53,16 @@ export class VersionGate {
   }
 }
 
+/** A build that is no release, such as "0.0.0-test", is not judged. */
+function isOldRelease(version: unknown): boolean {
+  return typeof version === "string" && /^[\d.]+$/.test(version) && isTooOld(version);
+}
+
 /** The list does not say which host has answered. Those that are gone or run openSUSE/virtx have not. */
 function listsOnlyCurrentHosts(body: unknown): boolean {
   const { items } = Object(body);
   const hosts = (Array.isArray(items) ? items : []).map((item) => Object(item?.fields))
     .filter(({ gone, runs }) => !gone && runs !== "prototype");
-  return hosts.length > 0 && hosts.every(({ version }) => typeof version === "string" && !isTooOld(version));
+  return hosts.length > 0 &&
+    hosts.every(({ version }) => typeof version === "string" && !isOldRelease(version));
 }

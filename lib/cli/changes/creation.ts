@@ -139,7 +139,7 @@ async function tryOut(
   // the VM.
   await cluster.vms({ name: body.vmdef.name });
   await printDryDefinition(context, body.vmdef);
-  return await dryRun(context, cluster, creating(body, input, input.flag("start") || body.live === true));
+  return await dryRun(context, cluster, creating(body, input, input.flag("start") || body.live || undefined));
 }
 
 /** Prints the definition that a dry run has checked. */

@@ -148,8 +148,8 @@ Deno.test("ordinary mistakes at a host", async (t) => {
     });
   }
   assert.doesNotMatch(await atTerminal("vm migrate web1 nothing"), /--host/);
-  assert.match(await piped("token list"), /102400 MiB of disks/);
-  assert.match(await piped("vm top -o wide"), /NET OUT$/m);
+  assert.match(await piped("token list"), /100 GiB of disks/);
+  assert.match(await piped("vm top -o wide"), /NET OUT +GUEST MEMORY/);
   assert.match(await atTerminal("vm top -o wide"), /NET OUT GUEST MEMORY/);
 
   await t.step("apply and audit name networks and CD drives as vm update does", async () => {

@@ -90,7 +90,7 @@ Deno.test("Ctrl-C does not come between the steps of a workflow", async () => {
   assert.deepEqual(restarted.running, ["web1"]);
 });
 
-Deno.test("with an older host, a user who chooses to wait after Ctrl-C gets the second change, too", async () => {
+Deno.test("with openSUSE/virtx, a user who chooses to wait after Ctrl-C gets the second change, too", async () => {
   const created = await interrupt(CREATE, "Creating web2", true);
   assert.ok(created.shown.includes("web2: started\r\n"), created.shown);
   assert.deepEqual([created.code, created.running], [0, ["web1", "web2"]]);
@@ -99,7 +99,7 @@ Deno.test("with an older host, a user who chooses to wait after Ctrl-C gets the 
   assert.deepEqual([restarted.code, restarted.running], [0, ["web1"]]);
 });
 
-Deno.test("with an older host, after Ctrl-C nothing is started unless the user says so, and that is told", async () => {
+Deno.test("with openSUSE/virtx, after Ctrl-C nothing is started unless the user says so, and that is told", async () => {
   const created = await interrupt(CREATE, "Creating web2", false);
   assert.ok(created.shown.includes("web2: created, and not started\r\n"), created.shown);
   assert.deepEqual([created.code, created.running], [130, ["web1"]]);

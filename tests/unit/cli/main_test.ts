@@ -56,7 +56,7 @@ Deno.test("VMs are listed with the names of their hosts, in every format", async
   const table = await api.virtx("vm list");
   assert.match(
     table.stdout,
-    /^NAME +STATE +HOST +VLAN +UPDATED\ndb1 +poweroff +virt1 +- .*\nweb1 +poweroff +virt1 /,
+    /^NAME +STATE +HOST +VLAN +UPDATED +VCPUS +MEMORY +ADDRESS\ndb1 +poweroff +virt1 +- .*\nweb1 +poweroff +virt1 /,
   );
   assert.equal((await api.virtx("vm list -o name")).stdout, "db1\nweb1\n");
   assert.equal((await api.virtx("vm list --no-headers --sort=-name --limit 1")).stdout.split(" ")[0], "web1");
@@ -128,8 +128,8 @@ Deno.test("pools of files are shown with what is wrong, and the list of VMs says
   await api.vms.boot(web, { cloud_init: [] });
   await api.vms.pause(web);
   const vms = await api.virtx("vm list");
-  assert.match(vms.stdout, /WHY\n/);
-  assert.match(vms.stdout, /\nweb1 +paused .* no space is left for \/vms\/ds\/web1\.raw\n$/);
+  assert.match(vms.stdout, /UPDATED +WHY +VCPUS/);
+  assert.match(vms.stdout, /\nweb1 +paused .* no space is left for \/vms\/ds\/web1\.raw +1 /);
 });
 
 Deno.test("host get shows the host's capabilities", async () => {
@@ -143,7 +143,7 @@ Deno.test("host get shows the host's capabilities", async () => {
   assert.deepEqual(capabilities, names);
 });
 
-Deno.test("the status of a cluster says what does not hold until all hosts are upgraded", async () => {
+Deno.test("the status of a cluster says what does not hold while a host runs openSUSE/virtx", async () => {
   await using home = await TempDir.create();
   await using keys = await AccessHosts.create();
   await using signer = await keys.open({ isSigner: true });
@@ -151,12 +151,15 @@ Deno.test("the status of a cluster says what does not hold until all hosts are u
   const [here, there] = [cluster.host(0), cluster.host(1)];
   const member = cluster.members.get(there.uuid);
   assert.ok(member);
-  cluster.members.set(there.uuid, { ...member, peer: { ...member.peer, capabilities: new Set() } });
+  cluster.members.set(there.uuid, {
+    ...member,
+    peer: { ...member.peer, prototype: true, capabilities: new Set() },
+  });
   const { stdout } = await clientOf(here.url, home.path)("cluster status");
   const told = stdout.replaceAll(/\s+/g, " ");
   assert.match(
     told,
-    /Ownership not enforced by virt2 \(earlier version\): the records of who has a VM or a disk, and the trash/,
+    /Ownership not enforced by virt2 \(prototype\): the records of who has a VM or a disk, and the trash/,
   );
   assert.match(
     told,
@@ -203,7 +206,7 @@ Deno.test("several VMs are changed at once, with a line for each result and a co
   await api.vms.pause(api.uuids[1] ?? "");
   const some = await api.virtx("vm pause web1 web2 web1");
   assert.deepEqual([some.code, some.stdout], [1, "web1: paused\n"]);
-  assert.match(some.stderr, /^web2: VM "web2" is in state 5, not 4 \(request [\w-]+\)\n1 of 2 failed\.\n$/);
+  assert.match(some.stderr, /^web2: VM "web2" is in state 5, not 4\n1 of 2 failed\.\n$/);
   const json = JSON.parse((await api.virtx("vm resume web1 web3 -o json --parallel 1")).stdout);
   assert.deepEqual(json.map(({ name, state }: { name: string; state: string }) => [name, state]), [
     ["web1", "completed"],
@@ -637,14 +640,14 @@ Deno.test("different versions in a cluster are shown at a glance", async () => {
     cluster.members.set(host.uuid, { peer: { ...peer, version }, cstate: HostState.active });
   };
   runs(b, "0.0.0-test");
-  runs(c, "0.0.1");
+  runs(c, "0.7.0");
   const { stdout } = await virtx("cluster status");
-  assert.match(stdout, /^Versions +0\.0\.0-test on virt1 and virt2; 0\.0\.1 on virt3$/m);
+  assert.match(stdout, /^Versions +0\.0\.0-test on virt1 and virt2; 0\.7\.0 on virt3$/m);
   const list = await virtx("host list -o json");
   assert.deepEqual(JSON.parse(list.stdout).map(({ version }: { version: string }) => version), [
     "0.0.0-test",
     "0.0.0-test",
-    "0.0.1",
+    "0.7.0",
   ]);
 });
 

@@ -12,7 +12,6 @@ Deno.test("what the CLI asks a server, and says without an answer", async (t) =>
   const upstream = await daemon.ready();
   let asked: string[] = [];
   let refusal: RegExp | undefined;
-  let knowsRenumber = true;
   await using proxy = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async (request) => {
     const { pathname, search } = new URL(request.url);
     const { method, headers } = request;
@@ -20,11 +19,6 @@ Deno.test("what the CLI asks a server, and says without an answer", async (t) =>
     // The daemon's own answer to a parameter that it does not know.
     if (refusal?.test(pathname + search)) return await fetch(`${upstream}/backups?unheard=1`);
     const body = method === "GET" ? null : await request.bytes();
-    if (!knowsRenumber && body && new TextDecoder().decode(body).includes('"renumber"')) {
-      const errors = [{ field: "renumber", message: "is not known" }];
-      const problem = { status: 400, code: "invalid", detail: "The request is not valid", errors };
-      return Response.json(problem, { status: 400, headers: { "content-type": "application/problem+json" } });
-    }
     const plain = { ...Object.fromEntries(headers), "accept-encoding": "identity" };
     return await fetch(upstream + pathname + search, { method, headers: plain, body });
   });
@@ -59,14 +53,6 @@ Deno.test("what the CLI asks a server, and says without an answer", async (t) =>
     assert.deepEqual(JSON.parse(await virtx("operation list --state failed -o json")), []);
   });
 
-  await t.step("the CLI renumbers for a host that cannot", async () => {
-    await virtx("vm delete web10 --yes");
-    knowsRenumber = false;
-    await virtx(`${CREATE} web10`);
-    knowsRenumber = true;
-    assert.match(await virtx("vm get web10"), /web10\/disk1\.qcow2/);
-  });
-
   await t.step("a path that the user has typed is not renumbered", async () => {
     const disks = "--disk /vms/ds/web1/disk0.qcow2,size=1MiB --disk size=1MiB";
     const { code, stderr } = await runInProcess(`vm create --name db --memory 64MiB ${disks}`, { env });
@@ -74,19 +60,16 @@ Deno.test("what the CLI asks a server, and says without an answer", async (t) =>
     assert.match(stderr, /web1\/disk0\.qcow2.*exists/);
   });
 
-  await t.step("backups are listed in pages, or at once by a host that knows none", async () => {
+  await t.step("backups are listed in pages", async () => {
     const [{ uuid, backup }] = JSON.parse(await virtx("vm backup web1 -o json"));
     const older = addPastBackups(
       root.at(`ds/.virtxd/backups/${uuid}/${backup}`),
       { uuid, name: "web1" },
       250,
     );
-    for (const isOld of [false, true]) {
-      refusal = isOld ? /backups\?.*(limit|name)=/ : undefined;
-      const listed: readonly { name: string }[] = JSON.parse(await virtx("backup list -o json"));
-      assert.deepEqual(listed.map(({ name }) => name), [...older, backup]);
-      assert.equal(asked.some((one) => one.includes("cursor=")), !isOld);
-    }
+    const listed: readonly { name: string }[] = JSON.parse(await virtx("backup list -o json"));
+    assert.deepEqual(listed.map(({ name }) => name), [...older, backup]);
+    assert.ok(asked.some((one) => one.includes("cursor=")));
   });
 
   await t.step("what is unknown is not shown as none", async () => {

@@ -186,7 +186,7 @@ Deno.test("a VM is not called gone if its list was incomplete, although a later 
   await assert.rejects(find, { kind: "not_found" });
 });
 
-Deno.test("a server tells which faults are those of other hosts; an earlier version does not", async () => {
+Deno.test("a server tells which faults are those of other hosts", async () => {
   const degraded = ["host b is away", "the storage is slow"];
   let answer: object = { ready: true, degraded, elsewhere: ["host b is away"] };
   await using host = serve(() => Response.json(answer));

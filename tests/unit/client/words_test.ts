@@ -17,7 +17,7 @@ Deno.test("the state of a host tells what it is without, and is not in order the
   ]);
   assert.deepEqual(of(HostState.active, "serf"), ["active, serf away", false, "yellow"]);
   assert.deepEqual(of(HostState.failed, "serf"), ["failed", false, "red"]);
-  // Hosts of earlier versions tell no conditions.
+  // openSUSE/virtx tells no conditions.
   assert.deepEqual(of(HostState.failed), ["failed", false, "red"]);
   assert.deepEqual(of(HostState.left), ["left", true, "dim"]);
 });
