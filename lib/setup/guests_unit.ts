@@ -85,6 +85,11 @@ export async function renewGuestsUnit(tools: SetupTools, program: string): Promi
   return isWritten || isLinked;
 }
 
+/** Whether {@link renewGuestsUnit} has written the unit. */
+async function hasOwnGuestsUnit(): Promise<boolean> {
+  return isOurUnit(await readIfAny(guestsUnitPaths(OWN_UNITS).unit) ?? "");
+}
+
 /** Takes back what {@link renewGuestsUnit} has written. Returns whether there was something. */
 export async function removeGuestsUnit({ files }: SetupTools): Promise<boolean> {
   const { unit, link } = guestsUnitPaths(OWN_UNITS);
