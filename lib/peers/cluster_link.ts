@@ -10,22 +10,26 @@ import { readError } from "../http/answer_error.ts";
 import { headersOf, httpsRequest, sendForAnswer, toResponse } from "../http/node_messages.ts";
 import { BYTES_TYPE, JSON_TYPE } from "../http/respond.ts";
 import { exchange } from "../http/transport.ts";
+import { isTooOld } from "../model/cluster/previous_release.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { type MessageLike, msg } from "../model/message.ts";
 import { ByteBuffer } from "../std/bytes.ts";
 import { parseIfJson } from "../std/json.ts";
 import { parse } from "../wire/check.ts";
-import type * as z from "../wire/zod.ts";
+import * as z from "../wire/zod.ts";
 import { REQUEST_HEADER, RequestProgress } from "./incoming_requests.ts";
-import { connectorTo } from "./other_clusters.ts";
+import { connectorTo, tooOldError } from "./other_clusters.ts";
 import { ReadPool } from "./secure_channel.ts";
 import { STALL_MS, untilStalled } from "./stall.ts";
 
 const PROBE = { timeoutMs: 10_000, maxBytes: 1_024 };
+const HEALTH = { timeoutMs: 30_000, maxBytes: 1_024 };
 /** A request with less time cannot wait to find out that a NAT has forgotten an idle connection. */
 const OWN_CONNECTION_MS = 2 * STALL_MS;
 /** How many connections a request gets while the other end does not answer on others either. */
 const SILENT_ATTEMPTS = 2;
+
+const Health = z.object({ version: z.string() });
 
 /** What differs between the protocols. */
 export interface LinkProtocol {
@@ -98,7 +102,12 @@ export class ClusterLink implements Disposable {
         let receivedAt: number | undefined;
         const leftMs = Math.ceil(deadline - performance.now());
         const limits = { timeoutMs: leftMs, maxBytes, signal: attempt.signal, headers };
-        const answering = this.#send(path, body, limits, () => receivedAt = performance.now());
+        const answering = this.#send(
+          this.#protocol.root + path,
+          body,
+          limits,
+          () => receivedAt = performance.now(),
+        );
         if (timeoutMs <= OWN_CONNECTION_MS) return await answering;
         // Once the answer has begun, this end sees for itself whether it goes on.
         const idleMs = (): Promise<number | undefined> =>
@@ -123,6 +132,16 @@ export class ClusterLink implements Disposable {
     );
   }
 
+  /**
+   * Asks the host for its version, which needs no credential and changes nothing there.
+   * @param who see {@link tooOldError}
+   * @throws VirtxError conflict: it is too old; as {@link post}
+   */
+  async requireSupportedVersion(who: MessageLike, signal?: AbortSignal): Promise<void> {
+    const { version } = this.parse(await this.#send("/healthz", undefined, { ...HEALTH, signal }), Health);
+    if (isTooOld(version)) throw tooOldError(who);
+  }
+
   /** Checks an answer that is JSON. @throws the protocol's error */
   parse<Answer extends z.ZodType>(bytes: Uint8Array<ArrayBuffer>, schema: Answer): z.output<Answer> {
     try {
@@ -135,24 +154,26 @@ export class ClusterLink implements Disposable {
   /** For how long a request has been idle at the other end. One that has never answered counts as busy. */
   async #probe(id: string, signal: AbortSignal): Promise<number | undefined> {
     try {
-      return this.parse(await this.#send(`/requests/${id}`, "{}", { ...PROBE, signal }), RequestProgress)
-        .idleMs;
+      const answer = await this.#send(`${this.#protocol.root}/requests/${id}`, "{}", { ...PROBE, signal });
+      return this.parse(answer, RequestProgress).idleMs;
     } catch (error) {
       if (this.#hasAnswered) throw error;
       return 0;
     }
   }
 
+  /** @param body undefined for a GET */
   async #send(
     path: string,
-    body: string | Uint8Array,
+    body: string | Uint8Array | undefined,
     { timeoutMs, maxBytes, signal, headers: given }: PostOptions,
     onProgress: () => void = () => {},
   ): Promise<Uint8Array<ArrayBuffer>> {
-    const { address, root, unanswered: what, refusal, badAnswer, onAnswer } = this.#protocol;
-    const url = `https://${address}${root}${path}`;
+    const { address, unanswered: what, refusal, badAnswer, onAnswer } = this.#protocol;
+    const url = `https://${address}${path}`;
+    const method = body === undefined ? "GET" : "POST";
     const type = typeof body === "string" ? JSON_TYPE : BYTES_TYPE;
-    const headers = { ...given, "content-type": type, ...this.#protocol.headers };
+    const headers = body === undefined ? {} : { ...given, "content-type": type, ...this.#protocol.headers };
     const connection = timeoutMs <= OWN_CONNECTION_MS
       ? { createConnection: this.#open }
       : { agent: this.#pool.agent };
@@ -163,15 +184,15 @@ export class ClusterLink implements Disposable {
     ): Promise<Uint8Array<ArrayBuffer>> => {
       onProgress();
       if (answer.statusCode !== 200) throw refusal(await readError(toResponse(answer, cancel)));
-      const received = headersOf(answer);
-      this.#hasAnswered = true;
-      onAnswer?.(received);
+      // The version is told to anybody, such as a pairing, which has no credential for probes.
+      if (method === "POST") this.#hasAnswered = true;
+      onAnswer?.(headersOf(answer));
       const bytes = await wholeBody(answer, maxBytes, ended, onProgress);
       if (bytes === undefined) throw badAnswer("its answer is too long");
       return bytes;
     };
     const send = async (ended: AbortSignal): Promise<Uint8Array<ArrayBuffer>> => {
-      const request = httpsRequest(url, { method: "POST", headers, ...connection });
+      const request = httpsRequest(url, { method, headers, ...connection });
       let hasBegun = false;
       request.once("response", () => hasBegun = true);
       try {
@@ -183,7 +204,7 @@ export class ClusterLink implements Disposable {
         return await send(ended);
       }
     };
-    const outgoing = { method: "POST", url, headers: new Headers(), timeoutMs, signal, what };
+    const outgoing = { method, url, headers: new Headers(), timeoutMs, signal, what };
     return await exchange(outgoing, send, (bytes) => bytes);
   }
 }

@@ -8,7 +8,9 @@ import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { readAuthorities } from "../client/authority.ts";
 import type { Peer } from "../cluster/members/ports.ts";
+import { PREVIOUS_VERSION } from "../model/cluster/previous_release.ts";
 import { VirtxError } from "../model/error.ts";
+import { type MessageLike, msg, safe } from "../model/message.ts";
 import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { readHostCertificate, scopeOf } from "../pki/host_certificate.ts";
 import { fingerprintOf } from "../pki/join_token.ts";
@@ -68,6 +70,19 @@ export async function fetchCa(address: string, fingerprint: string): Promise<str
   const ca = certificates.find((certificate) => fingerprintText(certificate) === fingerprint);
   if (ca) return ca;
   throw new VirtxError("conflict", `The token was not issued by the cluster at ${address}`);
+}
+
+/**
+ * The refusal of a cluster that is older than the previous release. It is no `unreachable`, which would let a
+ * VM start or a replica be promoted as if that cluster were down.
+ * @param who that cluster, as the reader of the message knows it
+ */
+export function tooOldError(who: MessageLike): VirtxError {
+  const version = safe(PREVIOUS_VERSION);
+  return new VirtxError(
+    "conflict",
+    msg`${who} runs a virtxd older than ${version}; upgrade all of its hosts to ${version} first`,
+  );
 }
 
 /** Compares in constant time. */

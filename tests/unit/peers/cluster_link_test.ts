@@ -17,8 +17,10 @@ async function linkToServer(held: DisposableStack) {
   const authority = await foundAuthority(CLUSTER, now);
   const { credentials } = await securedHost({ authority, host: HOST, now, addresses: ["192.0.2.1"] });
   const counts = { connections: 0, requests: 0 };
+  const health = { version: "" };
   const server = createServer(tlsOptions(credentials), (request, response) => {
     counts.requests++;
+    if (request.url === "/healthz") return void response.end(JSON.stringify(health));
     request.resume().on("end", () => response.end(new Uint8Array(Number(request.url?.slice(1)))));
   });
   server.on("secureConnection", () => counts.connections++);
@@ -33,7 +35,7 @@ async function linkToServer(held: DisposableStack) {
     refusal: (error) => error,
     badAnswer: (reason) => new VirtxError("unreachable", reason),
   });
-  return { link: held.use(link), counts };
+  return { link: held.use(link), counts, health };
 }
 
 Deno.test("ClusterLink sends one request after another on the same connection", async () => {
@@ -45,4 +47,15 @@ Deno.test("ClusterLink sends one request after another on the same connection", 
     }
   }
   assert.deepEqual(counts, { connections: 1, requests: 6 });
+});
+
+Deno.test("ClusterLink refuses a host that is older than the previous release", async () => {
+  using held = new DisposableStack();
+  const { link, health } = await linkToServer(held);
+  health.version = "0.6.0";
+  await assert.rejects(link.requireSupportedVersion("it"), {
+    code: "conflict",
+    message: /^it runs .* 0\.7\.0 first$/,
+  });
+  for (health.version of ["0.7.0", "0.10.0"]) await link.requireSupportedVersion("it");
 });

@@ -6,6 +6,7 @@ import { BYTES_TYPE, respondAndFree, respondJson } from "../../../http/respond.t
 import { VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
 import { REQUEST_HEADER, RequestProgress } from "../../../peers/incoming_requests.ts";
+import { tooOldError } from "../../../peers/other_clusters.ts";
 import * as z from "../../../wire/zod.ts";
 import * as protocol from "../schema/vault_protocol.ts";
 import type { StoredVault } from "../schema/vaults.ts";
@@ -20,6 +21,13 @@ type Declared<Body extends z.ZodType> = Pick<Operation<z.ZodObject, Body>, "id" 
 };
 
 const BINARY = { type: BYTES_TYPE, schema: z.string().openapi({ format: "binary" }) };
+
+const PROBE_PATH = "/requests/{uuid}";
+
+/** A vault names no version, but only those before the previous release give their requests no IDs. */
+function isFromOldVault({ headers }: Pick<Request, "headers">): boolean {
+  return !headers.has(REQUEST_HEADER);
+}
 
 export function addVaultProtocolOperations({ endpoints }: RouteContext, load: () => Promise<Vaults>): void {
   const common = { access: "public", method: "post", tag: "Between clusters" } as const;
@@ -49,6 +57,10 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
       const vaults = await load();
       const vault = await vaults.invitations.authenticate(credential, isOngoing);
       input.exchange.note = `vault ${vault.name}`;
+      // The question about a request has no ID of its own.
+      const isTooOld = path !== PROBE_PATH && isFromOldVault(input.request);
+      vaults.receipts.noteVersion(vault, isTooOld);
+      if (isTooOld) throw tooOldError(msg`the vault`);
       const id = input.request.headers.get(REQUEST_HEADER);
       const result = await vaults.requestsOf(vault).arrive(id)
         .busyWith(() => endpoints.onStorage(msg`read the backups`, () => handle(vaults, input, vault)));
@@ -68,7 +80,8 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
     body: { schema: protocol.Pairing },
     answers: { 200: { description: "The key can read backups", schema: protocol.Paired } },
     failures: [...failures, "denied"],
-  }, async ({ body, exchange }) => {
+  }, async ({ body, exchange, request }) => {
+    if (isFromOldVault(request)) throw tooOldError(msg`the vault`);
     const { invitations } = await load();
     const { id, name } = await endpoints.onStorage(msg`pair with a vault`, () => invitations.pair(body));
     exchange.note = `vault ${name}`;
@@ -77,7 +90,7 @@ export function addVaultProtocolOperations({ endpoints }: RouteContext, load: ()
 
   add({
     id: "VaultRequestAsk",
-    path: "/requests/{uuid}",
+    path: PROBE_PATH,
     summary: "Say whether a request of a vault makes progress",
     request: protocol.Empty,
     answer: RequestProgress,

@@ -13,6 +13,7 @@ import { VARIABLES_MAX_BYTES } from "../../../storage/firmware_variables.ts";
 import { STATE_PARTS } from "../../../storage/state_files.ts";
 import * as z from "../../../wire/zod.ts";
 import { BODY_MAX_BYTES } from "../model/pieces.ts";
+import { isGated } from "../model/version_gate.ts";
 import type { Remote } from "../schema/objects.ts";
 import * as protocol from "../schema/protocol.ts";
 import * as sharing from "../schema/sharing.ts";
@@ -77,6 +78,7 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
       );
       exchange.note = `remote ${remote.name}`;
       if (!isAudited) exchange.readsOnly = true;
+      if (isGated(path)) await service.remotes.requireSupportedCaller(remote);
       const requests = service.remotes.requestsOf(remote);
       const id = headers.get(protocol.REQUEST_HEADER);
       const incoming = requests.arrive(id);
@@ -85,6 +87,7 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
       // A binary body has yet to arrive, and only a copy that is complete may be the one that runs.
       const result = await (operation.hasBinaryBody ? work() : incoming.once(work));
       const response = respondJson(200, result ?? {});
+      // A remote of 0.7.0 only compresses, and only repeats requests, if it gets these two.
       response.headers.set("accept-encoding", protocol.COMPRESSED);
       response.headers.set(protocol.REQUEST_HEADER, id ?? "none");
       response.headers.set(protocol.PAUSE_HEADER, String(requests.pauseMs));

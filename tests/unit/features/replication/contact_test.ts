@@ -8,7 +8,7 @@ Deno.test("a silent remote is a warning after two minutes, and critical once no 
   const contact = new Contact(() => now);
   const minutes = (count: number, isHeard = false) => {
     for (let minute = 0; minute < count; minute++) {
-      if (isHeard) contact.heard("b");
+      if (isHeard) contact.heard("b", ["first_switchover"]);
       contact.failed("b", msg`no answer`);
       now += 60_000;
     }

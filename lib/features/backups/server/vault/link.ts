@@ -120,6 +120,7 @@ export class SourceLink implements SourceConnection {
   ): Promise<Uint8Array<ArrayBuffer>> {
     const { signal, bandwidth } = this.#o;
     const body = JSON.stringify(content);
+    if (!this.#hasAnswered) await this.#link.requireSupportedVersion(msg`the source`, signal);
     for (let attempt = 0;; attempt++) {
       try {
         const bytes = await this.#link.post(path, body, { maxBytes, timeoutMs, signal });

@@ -4,6 +4,7 @@ import * as z from "zod";
 import type { Fault, Health } from "../../../../diagnostics/health.ts";
 import { type MessageLike, msg, safe } from "../../../../model/message.ts";
 import { OWN_DIRECTORY } from "../../../../model/paths.ts";
+import { tooOldError } from "../../../../peers/other_clusters.ts";
 import { AtomicDirectory } from "../../../../posix/atomic_directory.ts";
 import { GapReports } from "../../../../scheduler/jobs/gap_reports.ts";
 import { timeText } from "../../../../scheduler/jobs/timing.ts";
@@ -33,6 +34,8 @@ export class Receipts {
    * By the vault's ID, with only the failed drills as items. Every host polls them, and they can be large.
    */
   readonly #polled = new Map<string, { readonly modifiedAt: number; readonly receipt: StoredReceipt }>();
+  /** The IDs of the vaults whose last request to this host was refused for their version. */
+  readonly #tooOld = new Set<string>();
 
   constructor(site: Site) {
     this.#site = site;
@@ -45,6 +48,11 @@ export class Receipts {
     await this.#directory.write(id, () => content);
     this.#polled.delete(id);
     await this.report();
+  }
+
+  noteVersion({ id }: StoredVault, isTooOld: boolean): void {
+    if (isTooOld) this.#tooOld.add(id);
+    else this.#tooOld.delete(id);
   }
 
   async forget({ id }: StoredVault): Promise<void> {
@@ -64,7 +72,7 @@ export class Receipts {
   async trouble({ id }: StoredVault): Promise<MessageLike | undefined> {
     const receipt = await this.#poll(id);
     const failed = this.#failedDrills(receipt).length;
-    return this.#lapse(receipt) ??
+    return this.#lapse(id, receipt) ??
       (failed > 0 ? msg`VMs whose last drill has failed: ${failed}` : undefined);
   }
 
@@ -77,7 +85,7 @@ export class Receipts {
       if (vault?.keyDigest === undefined) continue;
       const { id, name } = vault;
       const receipt = await this.#poll(id);
-      const lapse = this.#lapse(receipt);
+      const lapse = this.#lapse(id, receipt);
       if (lapse) {
         const reason = msg`vault "${name}": ${lapse}`;
         lapses.set(id, { code: "vault_silent", subject: `object:vaults/${name}`, reason });
@@ -95,7 +103,8 @@ export class Receipts {
   }
 
   /** A vault that only pulls on request is never late. */
-  #lapse(receipt: StoredReceipt): MessageLike | undefined {
+  #lapse(id: string, receipt: StoredReceipt): MessageLike | undefined {
+    if (this.#tooOld.has(id)) return tooOldError(msg`it`).detail;
     const since = safe(timeText(receipt.time));
     if (receipt.ended) return msg`it has deleted this source at ${since}, and pulls no more`;
     const isLate = receipt.every && this.#site.clock() > expiryOf(receipt);

@@ -174,7 +174,7 @@ export class Vaults {
     const { time, items } = await this.receipts.held(vault);
     const error = String(await this.receipts.trouble(vault) ?? "");
     const unpaired = this.#site.clock() < (invitation?.expires ?? 0) ? "invited" : "expired";
-    const state = keyDigest === undefined ? unpaired : time === 0 ? "waiting" : error ? "failed" : "ok";
+    const state = keyDigest === undefined ? unpaired : error ? "failed" : time === 0 ? "waiting" : "ok";
     return {
       name,
       role: "vault",

@@ -12,6 +12,7 @@ import { listed } from "../../../../std/listed.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { receives } from "../../model/roles.ts";
 import { CONFIRMATION_MS } from "../../model/settings.ts";
+import { isSupported } from "../../model/version_gate.ts";
 import { msg, withFields } from "../../../../model/message.ts";
 import type * as api from "../../schema/api.ts";
 import type { Remote } from "../../schema/objects.ts";
@@ -21,7 +22,13 @@ import { sha256 } from "../../../../std/sha256.ts";
 import { fenceSecret } from "./fences.ts";
 import { Link } from "./link.ts";
 import { changedSelections } from "./selections.ts";
-import { apiAddressOf, fetchCa, fingerprintText, isDigestOf } from "../../../../peers/other_clusters.ts";
+import {
+  apiAddressOf,
+  fetchCa,
+  fingerprintText,
+  isDigestOf,
+  tooOldError,
+} from "../../../../peers/other_clusters.ts";
 import { keySecret, QUESTION_MS, type Remotes } from "./remotes.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
@@ -53,7 +60,10 @@ export class RemoteAdministration {
       const { name, id, host, pool, quota, peer, downUntil = 0, selections = [] } = remote;
       const answer = peer && await this.#remotes.greet(remote, { timeoutMs: GLANCE_MS })
         .then(
-          (greeting) => ({ greeting, error: undefined }),
+          (greeting) => ({
+            greeting,
+            error: isSupported(greeting.capabilities) ? undefined : tooOldError(msg`it`).detail,
+          }),
           (error) => ({ greeting: undefined, error: errorDetail(error) }),
         );
       const error = answer?.error;
@@ -116,7 +126,7 @@ export class RemoteAdministration {
 
   /** Answers the cluster that was invited. It may repeat its request. Needs a holder of the CA. */
   async accept(
-    { secret, key, address, cluster, authorities, hosts }: z.DataOf<typeof Pairing>,
+    { secret, key, address, cluster, authorities, hosts, capabilities }: z.DataOf<typeof Pairing>,
   ): Promise<z.DataOf<typeof Paired>> {
     const { remotes, credentials, clock, log } = this.#site;
     const keyDigest = sha256(key);
@@ -131,6 +141,7 @@ export class RemoteAdministration {
     if (accepted) return { id: accepted.id, ...this.#remotes.greeting };
     const remote = all.find(isInvited);
     if (remote === undefined) throw refusal;
+    if (!isSupported(capabilities)) throw tooOldError(msg`the calling cluster`);
     if (cluster === credentials?.current.cluster) {
       throw new VirtxError("conflict", "A cluster cannot be its own remote; run this in the other one");
     }
@@ -165,6 +176,7 @@ export class RemoteAdministration {
     };
     if (isDryRun) return;
     using link = new Link({ name, address, authorities: await fetchCa(address, token.slice(68)) });
+    await link.requireSupportedVersion();
     const { id, authorities, hosts } = await link.call("/pair", request, Paired, {
       timeoutMs: 4 * QUESTION_MS,
     });

@@ -5,6 +5,7 @@ import { ClusterLink } from "../../../../peers/cluster_link.ts";
 import { Throttle } from "../../../../peers/throttle.ts";
 import type * as z from "../../../../wire/zod.ts";
 import { type Delivery, FAST_RATE, LineSpeed } from "../../model/line_speed.ts";
+import { isGated } from "../../model/version_gate.ts";
 import { BITRATE_HEADER, COMPRESSED, CREDENTIAL_HEADER, Done, PAUSE_HEADER } from "../../schema/protocol.ts";
 
 /** The commands that a remote suggests to the cluster that has called it. */
@@ -20,6 +21,8 @@ export interface LinkTarget {
   readonly credential?: string;
   /** The present limit for all hosts together, in bit/s, or 0. */
   readonly bitrate?: () => number;
+  /** Runs before each request that {@link isGated}, and may refuse it. */
+  readonly gate?: (options: CallOptions) => Promise<void>;
 }
 
 export interface CallOptions {
@@ -42,8 +45,6 @@ export class Link implements Disposable {
   readonly #link: ClusterLink;
   readonly #throttle = new Throttle();
   readonly #speed = new LineSpeed();
-  /** As of the remote's last answer. 0.4.0 does not. */
-  #decompresses = false;
 
   constructor(target: LinkTarget) {
     const { name, address, authorities, credential } = target;
@@ -57,7 +58,6 @@ export class Link implements Disposable {
       refusal: (error) => refusalOf(name, error),
       badAnswer: (reason) => new VirtxError("unreachable", `remote "${name}": ${reason}`),
       onAnswer: (headers) => {
-        this.#decompresses = headers.get("accept-encoding")?.includes(COMPRESSED) ?? false;
         this.#throttle.owe(Math.min(DEFAULT_TIMEOUT_MS, Number(headers.get(PAUSE_HEADER))));
       },
     });
@@ -71,7 +71,7 @@ export class Link implements Disposable {
   /** Whether data should be compressed now. */
   get compresses(): boolean {
     const isLimited = this.#bitrate > 0 && this.#bitrate / 8_000 <= FAST_RATE;
-    return this.#decompresses && (isLimited || !this.#speed.isFast);
+    return isLimited || !this.#speed.isFast;
   }
 
   /** A request goes out at the line's full speed, so under a limit it has a quarter of a second's data. */
@@ -81,6 +81,11 @@ export class Link implements Disposable {
 
   get #bitrate(): number {
     return this.target.bitrate?.() ?? 0;
+  }
+
+  /** For a pairing, before which there is no greeting. @throws VirtxError conflict; as {@link call} */
+  requireSupportedVersion(): Promise<void> {
+    return this.#link.requireSupportedVersion(msg`remote "${this.target.name}"`);
   }
 
   /** Posts data within the remote's bandwidth limit. @throws as {@link call} */
@@ -113,6 +118,7 @@ export class Link implements Disposable {
     schema: Answer,
     { timeoutMs = DEFAULT_TIMEOUT_MS, ...options }: CallOptions = {},
   ): Promise<z.output<Answer>> {
+    if (isGated(path)) await this.target.gate?.({ timeoutMs, signal: options.signal });
     const body = content instanceof Uint8Array ? content : JSON.stringify(content);
     const answer = await this.#link.post(path, body, { ...options, timeoutMs, maxBytes: ANSWER_MAX_BYTES });
     return this.#link.parse(answer, schema);

@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Runstate } from "../../../../model/enums.ts";
-import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { ignoring, orFailure, VirtxError } from "../../../../model/error.ts";
 import { isSameData } from "../../../../std/json.ts";
 import { RateLimit } from "../../../../std/rate_limit.ts";
 import type * as z from "../../../../wire/zod.ts";
 import type { Standing } from "../../model/roles.ts";
+import { isSupported } from "../../model/version_gate.ts";
 import { msg } from "../../../../model/message.ts";
 import type { Remote, Replication } from "../../schema/objects.ts";
 import { Hello, type Question, StandingSchema } from "../../schema/protocol.ts";
 import { replaceRecord, type Site } from "../common/site.ts";
-import { isDigestOf } from "../../../../peers/other_clusters.ts";
+import { isDigestOf, tooOldError } from "../../../../peers/other_clusters.ts";
 import { RemoteRequests } from "./incoming.ts";
 import { type CallOptions, Link } from "./link.ts";
 import { Contact } from "./contact.ts";
@@ -17,8 +18,10 @@ import { Contact } from "./contact.ts";
 /** How long a question may take that the remote answers from a record. */
 export const QUESTION_MS = 15_000;
 
-/** How long a remote is believed to have a capability. It may be downgraded. */
-const CAPABILITIES_MS = 60_000;
+/** How long a greeting vouches for the version of a remote that is called. It may be downgraded. */
+const VERSION_MS = 60_000;
+/** How long a remote's request waits for the greeting that tells its version. */
+const CALL_BACK_MS = 4_000;
 
 type Greeting = z.DataOf<typeof Hello>;
 
@@ -32,7 +35,6 @@ export class Remotes implements Disposable {
   readonly contact: Contact = new Contact();
   readonly #site: Site;
   readonly #links = new Map<string, { readonly link: Link; readonly peer: string }>();
-  readonly #capabilities = new Map<string, { readonly names: readonly string[]; readonly at: number }>();
   readonly #incoming = new Map<string, RemoteRequests>();
   /** Strangers must not be able to keep the storage busy. */
   readonly #rereads = new RateLimit(5, 1_000);
@@ -98,7 +100,8 @@ export class Remotes implements Disposable {
       throw new VirtxError("unreachable", `the key of remote "${name}" is missing; invite it again`);
     }
     const bitrate = (): number => this.#cached(id)?.bitrate ?? 0;
-    const link = new Link({ name, address, authorities, credential: `${id}.${key}`, bitrate });
+    const gate = (options: CallOptions): Promise<void> => this.requireSupported(id, options);
+    const link = new Link({ name, address, authorities, credential: `${id}.${key}`, bitrate, gate });
     this.#links.get(id)?.link[Symbol.dispose]();
     this.#links.set(id, { link, peer: wanted });
     return link;
@@ -115,14 +118,16 @@ export class Remotes implements Disposable {
 
   /** What the other cluster has to know of this one, and keep current. */
   get greeting(): Greeting {
-    const { credentials, inventory, cluster, hostUuid } = this.#site;
+    const { credentials, inventory, cluster } = this.#site;
     const hosts = Array.from(inventory.hosts(), ({ uuid, def: { name } }) => ({ uuid, name }));
+    // Hosts of openSUSE/virtx, and old ones that are only remembered, take no part in replication.
+    const ofMembers = hosts.flatMap(({ uuid }) => cluster.member(uuid)?.peer.capabilities ?? []).filter(
+      isSupported,
+    );
     return {
       authorities: credentials?.current.trusted ?? "",
       hosts: hosts.sort((a, b) => a.uuid.localeCompare(b.uuid)),
-      capabilities: [...cluster.member(hostUuid)?.peer.capabilities ?? this.#site.capabilities].filter((
-        name,
-      ) => hosts.every(({ uuid }) => cluster.member(uuid)?.peer.capabilities.has(name) !== false)),
+      capabilities: [...this.#site.capabilities].filter((name) => ofMembers.every((all) => all.has(name))),
     };
   }
 
@@ -137,17 +142,29 @@ export class Remotes implements Disposable {
   }
 
   /**
-   * Whether all hosts of a remote have a capability. Only a yes is cached, so an upgrade counts at once.
-   * @throws VirtxError as {@link Link.call} does
+   * Refuses a remote that is older than the previous release. It is asked again each time, so that an upgrade
+   * counts at once.
+   * @throws VirtxError conflict; as {@link Link.call} does
    */
-  async supports(id: string, capability: string): Promise<boolean> {
-    const known = this.#capabilities.get(id);
-    if (known?.names.includes(capability) && performance.now() - known.at < CAPABILITIES_MS) return true;
-    const link = await this.link(id);
-    const greeting = await this.greetingFor(await this.withId(id));
-    const { capabilities = [] } = await link.call("/hello", greeting, Hello, { timeoutMs: QUESTION_MS });
-    this.#capabilities.set(id, { names: capabilities, at: performance.now() });
-    return capabilities.includes(capability);
+  async requireSupported(id: string, { timeoutMs = QUESTION_MS, signal }: CallOptions = {}): Promise<void> {
+    if (this.contact.isSupported(id, VERSION_MS)) return;
+    await this.#askVersion(id, { timeoutMs: Math.min(timeoutMs, QUESTION_MS), signal });
+    if (!this.contact.isSupported(id)) throw tooOldError(msg`remote "${this.#cached(id)?.name ?? id}"`);
+  }
+
+  /**
+   * The same for a remote that calls. Its requests name no version, but it greets this host every minute.
+   * @throws VirtxError conflict; unavailable: it has not greeted yet, and cannot be called
+   */
+  async requireSupportedCaller({ id }: Remote): Promise<void> {
+    if (!this.contact.isSupported(id)) await orFailure(this.#askVersion(id, { timeoutMs: CALL_BACK_MS }));
+    const verdict = this.contact.isSupported(id);
+    if (verdict === false) throw tooOldError(msg`the calling cluster`);
+    if (verdict) return;
+    throw new VirtxError(
+      "unavailable",
+      msg`it does not know the caller's version yet; try again in a minute`,
+    );
   }
 
   /** Exchanges greetings, which is how each cluster follows a rotation of the other's CA. */
@@ -159,8 +176,11 @@ export class Remotes implements Disposable {
     return answer;
   }
 
-  async learn({ name, id, peer }: Remote, { authorities, hosts, share }: Greeting): Promise<void> {
-    this.contact.heard(id);
+  async learn(
+    { name, id, peer }: Remote,
+    { authorities, hosts, share, capabilities }: Greeting,
+  ): Promise<void> {
+    this.contact.heard(id, capabilities);
     if (isSameData([authorities, hosts, share], [peer?.authorities, peer?.hosts, peer?.share])) return;
     await this.#site.remotes.change(
       name,
@@ -204,6 +224,17 @@ export class Remotes implements Disposable {
     }
     await this.#notice(record, generation ?? 0).catch(ignoring("storage"));
     return { role: record.role, generation: record.generation, origin: record.origin, ...presence };
+  }
+
+  async #askVersion(id: string, options: CallOptions): Promise<void> {
+    const link = await this.link(id);
+    const { capabilities } = await link.call(
+      "/hello",
+      await this.greetingFor(await this.withId(id)),
+      Hello,
+      options,
+    );
+    this.contact.heard(id, capabilities);
   }
 
   /** An administrator has vouched for one outage. During the next one, the remote may promote replicas. */

@@ -154,6 +154,7 @@ async function firstRecord(
   }
   await sourceDisks(site, vm, { isNew: true });
   await requireNoAutostart(site, vm);
+  await remotes.requireSupported(remote);
   const record = {
     vm,
     name: site.vms.nameOf(vm),

@@ -42,6 +42,21 @@ Deno.test("a vault's key reads backups, and no other route takes it", async (t) 
     await assert.rejects(guesser.catalog(undefined), /revoked/);
   });
 
+  await t.step("a vault that gives its requests no IDs is too old, until it does", async () => {
+    using client = Deno.createHttpClient({ caCerts: [daemon.authority.certificate] });
+    const headers = { "content-type": "application/json", "x-virtx-vault": `${id}.${key}` };
+    const answer = await fetch(`${daemon.url}/vault/catalog`, {
+      client,
+      method: "POST",
+      headers,
+      body: "{}",
+    });
+    assert.match(await answer.text(), /the vault runs a virtxd older than 0\.7\.0/);
+    assert.match((await must("vault list"))[0].error, /older than 0\.7\.0/);
+    await link.catalog(undefined);
+    assert.equal((await must("vault list"))[0].error, "");
+  });
+
   await t.step("every route that needs a login refuses it, in each place of a request", async () => {
     using client = Deno.createHttpClient({ caCerts: [daemon.authority.certificate] });
     const credential = `${id}.${key}`;
