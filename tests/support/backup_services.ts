@@ -14,7 +14,6 @@ export function backupServices({ tree, libc, root }: SharedStorage, host: string
     backupJobs: new ClusterObjects(BACKUP_JOBS, { tree }),
     backupTargets: new ClusterObjects(BACKUP_TARGETS, { tree }),
     slots: new WorkSlots(tree, host),
-    olderHosts: () => [],
     identity: () => Promise.resolve(identity),
     restic: { libc, cache: `${root}/restic-cache`, scratch: `${root}/restic-keys` },
     secrets: {

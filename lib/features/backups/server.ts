@@ -122,7 +122,6 @@ function clusterServices({ core, context: { directories } }: FeatureHost): Backu
     backupJobs: kinds.of(BACKUP_JOBS),
     backupTargets: kinds.of(BACKUP_TARGETS),
     slots: new WorkSlots(tree, hostUuid),
-    olderHosts: () => [],
     async identity() {
       const { id } = storage;
       const idFile = await files.lstat(tree.at(ID_FILE));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupList } from "../../../model/api.gen.ts";
-import { isHung, isInvalid } from "../../../model/error.ts";
+import { isHung } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { isGood, judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import type { Cluster } from "../../../client/cluster.ts";
@@ -17,11 +17,11 @@ export const PARALLEL_LISTS = 4;
 export interface BackupFilter {
   /** The UUID of their VM. */
   readonly uuid?: string | undefined;
-  /** Those of deleted VMs are enough, which spares the server most of its work. Older hosts send all. */
+  /** Those of deleted VMs are enough, which spares the server most of its work. */
   readonly deleted?: boolean | undefined;
   /** Likewise, those of the VMs whose newest backup records this name. */
   readonly vmname?: string | undefined;
-  /** Adds the VMs that have that name in earlier backups. Hosts up to 0.4 leave them out. */
+  /** Adds the VMs that have that name in earlier backups. */
   readonly former?: boolean | undefined;
   /** Whether the names that the server remembers will do for that. Never for a VM that is acted on. */
   readonly cached?: boolean | undefined;
@@ -54,16 +54,14 @@ export async function despiteHungPools(
     return all;
   }, async (error) => {
     if (!suffices || !(isHung(error) || error?.kind === "storage")) throw error;
-    const part = await list({ partial: true }).catch((again) =>
-      Promise.reject(isInvalid(again) ? error : again)
-    );
+    const part = await list({ partial: true });
     if (!suffices(part)) throw error;
     return part;
   });
   return items;
 }
 
-/** One attempt of {@link listBackups}. Older hosts refuse the parameters that they do not know. */
+/** One attempt of {@link listBackups}. */
 export async function readList(
   cluster: Cluster,
   { uuid, deleted, vmname, former, cached, only, ...options }: Omit<BackupFilter, "suffices">,
@@ -76,22 +74,16 @@ export async function readList(
       : cluster.call("GET /vms/{uuid}/backups", { uuid, ...input });
   };
   const limit = options.timeoutMs === undefined ? PAGE_SIZE : undefined;
-  try {
-    const one = only && await ask(only.name === undefined ? { limit: 1 } : { name: only.name });
-    const hasNone = only?.name === undefined && one?.next === undefined;
-    if (
-      one && (one.items.length > 0 ? one.items.every((item) => isGood(judgeBackup(item).state)) : hasNone)
-    ) return one;
-    const pages: BackupList[] = [];
-    do pages.unshift(await ask({ deleted, vmname, former, cached, limit, cursor: pages[0]?.next })); while (
-      pages[0]?.next !== undefined
-    );
-    return joinedLists(pages);
-  } catch (error) {
-    if (!isInvalid(error)) throw error;
-    if (former) return await readList(cluster, { deleted, vmname, cached, ...options }, common);
-    return await ask({});
-  }
+  const one = only && await ask(only.name === undefined ? { limit: 1 } : { name: only.name });
+  const hasNone = only?.name === undefined && one?.next === undefined;
+  if (
+    one && (one.items.length > 0 ? one.items.every((item) => isGood(judgeBackup(item).state)) : hasNone)
+  ) return one;
+  const pages: BackupList[] = [];
+  do pages.unshift(await ask({ deleted, vmname, former, cached, limit, cursor: pages[0]?.next })); while (
+    pages[0]?.next !== undefined
+  );
+  return joinedLists(pages);
 }
 
 /** @param lists of a VM's backups, the older ones first */
@@ -117,7 +109,7 @@ function interleaved(backups: readonly Backup[]): readonly Backup[] {
   );
 }
 
-/** The deleted VMs that have backups, under each name that those record. Older hosts add existing VMs. */
+/** The deleted VMs that have backups, under each name that those record. */
 export async function deletedVms(cluster: Cluster, timeoutMs: number): Promise<readonly Named[]> {
   const backups = await listBackups(cluster, { timeoutMs, deleted: true, suffices: () => true });
   return backups.map(({ vm, vmdef }) => ({ uuid: vm, name: vmdef.name }));

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Finds the VM whose backups a user means. It may be deleted. */
 import type { BackupList, TrashedVm } from "../../../model/api.gen.ts";
-import { ignoring, isInvalid, isNotFound, VirtxError } from "../../../model/error.ts";
+import { ignoring, isNotFound, VirtxError } from "../../../model/error.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { type BackupFilter, despiteHungPools, joinedLists, listBackups, readList } from "./backup_lists.ts";
@@ -16,13 +16,6 @@ import { exactOwner, type Owner, ownersOf, refuseFormerName } from "./owner_name
 const TRASH_QUERIES_MAX = 8;
 
 type NameFilter = Pick<BackupFilter, "suffices" | "timeoutMs" | "cached">;
-
-/** Entries of the trash. */
-interface TrashPart {
-  readonly items: readonly TrashedVm[];
-  /** False if the server cannot filter, and has sent all entries. */
-  readonly isFiltered: boolean;
-}
 
 /** What a command needs of a VM's backups. */
 export interface BackupNeeds {
@@ -145,17 +138,20 @@ async function deletedVmsCalled(
   { insists, ...filter }: NameFilter & { readonly insists?: boolean | undefined },
 ): Promise<{ readonly owners: readonly Owner<Backup>[]; readonly hasReadTrash: boolean }> {
   const named = await readTrash(cluster, { vmname: ref }, insists);
-  const backups = await backupsCalled(cluster, ref, vms, named?.items ?? [], filter);
+  const backups = await backupsCalled(cluster, ref, vms, named ?? [], filter);
   const uuids = new Set([
     ...[ref.toLowerCase()].filter(isUuid),
-    ...(named?.items ?? []).filter(({ name }) => name === ref).map(({ vm }) => vm),
+    ...(named ?? []).filter(({ name }) => name === ref).map(({ vm }) => vm),
     ...backups.filter((backup) => nameInBackup(backup) === ref).map(({ vm }) => vm),
   ]).difference(new Set(vms.map(({ uuid }) => uuid)));
-  // A later entry of such a VM may have another name. An older host has sent all entries already.
-  const isEnough = !named?.isFiltered;
-  const queries = isEnough ? [] : uuids.size > TRASH_QUERIES_MAX ? [{}] : [...uuids].map((vm) => ({ vm }));
+  // A later entry of such a VM may have another name.
+  const queries = named === undefined
+    ? []
+    : uuids.size > TRASH_QUERIES_MAX
+    ? [{}]
+    : [...uuids].map((vm) => ({ vm }));
   const lists = [named, ...await Promise.all(queries.map((query) => readTrash(cluster, query, insists)))];
-  const owners = ownersOf(backups, nameInBackup, { vms, trash: lists.flatMap((list) => list?.items ?? []) })
+  const owners = ownersOf(backups, nameInBackup, { vms, trash: lists.flatMap((list) => list ?? []) })
     .filter(({ exists, name, uuid }) => !exists && (name === ref || uuid === ref.toLowerCase()));
   return { owners, hasReadTrash: !lists.includes(undefined) };
 }
@@ -189,25 +185,19 @@ export async function trashOf(
   cluster: Cluster,
   { isFinal }: { readonly isFinal?: boolean | undefined } = {},
 ): Promise<readonly TrashedVm[]> {
-  return (await readTrash(cluster, {}, isFinal))?.items ?? [];
+  return await readTrash(cluster, {}, isFinal) ?? [];
 }
 
-/** The wanted entries, and perhaps others. Undefined if the server has a trash, and fails to read it. */
+/** Undefined if the server has a trash, and fails to read it. */
 async function readTrash(
   cluster: Cluster,
   query: QueryOf<"GET /trash">,
   insists: boolean | undefined,
-): Promise<TrashPart | undefined> {
+): Promise<readonly TrashedVm[] | undefined> {
   const options = insists ? {} : { timeoutMs: DELETED_LOOKUP_MS };
-  let isFiltered = true;
   const entries = cluster.call("GET /trash", { query, ...options })
-    .catch((error) => {
-      if (!isInvalid(error)) throw error;
-      isFiltered = false; // older hosts refuse the parameters that they do not know
-      return cluster.call("GET /trash", options);
-    })
     .catch(ignoring("not_found", "unimplemented", "denied"))
-    .then((trash) => ({ items: trash?.items ?? [], isFiltered }));
+    .then((trash) => trash?.items ?? []);
   return await (insists ? entries : ifAnswered(entries));
 }
 

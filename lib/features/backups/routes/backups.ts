@@ -127,7 +127,7 @@ const VerificationSchema = z.object({
   unrestorable: z.array(
     z.object({ name: text("Of the backup"), reason: text("Why") }).openapi("UnrestorableBackup"),
   ).optional().openapi({
-    description: "Those of them whose definition a restore as a new VM would refuse. Older hosts omit this",
+    description: "Those of them whose definition a restore as a new VM would refuse",
   }),
 }).openapi("BackupVerification");
 

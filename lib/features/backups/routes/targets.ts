@@ -74,7 +74,7 @@ const BackupsSchema = z.object({
       }),
     }).openapi("OffsiteBackup"),
   ),
-  asof: timestamp("As in the request. Older hosts ignore it there, and leave it out here").optional(),
+  asof: timestamp("As in the request").optional(),
 }).openapi("OffsiteBackupList");
 const CheckSchema = z.strictObject({
   all: flag("Read all data, not only the day's part").default(false),

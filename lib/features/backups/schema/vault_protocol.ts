@@ -58,8 +58,8 @@ export const Catalog = z.object({
       pause: Time.optional(),
     }),
   ).max(CATALOG_PAGE_VMS),
-  /** Set if an item without `pause` has no backup ahead. 0.6 sends neither. */
-  hasPauses: z.boolean().optional(),
+  /** Tells a vault of 0.7.0 that an item without `pause` has no backup ahead. */
+  hasPauses: z.boolean(),
   /** The pools whose backups the answering host cannot see. */
   missing: z.array(Line).max(100),
   next: Uuid.optional(),
@@ -124,15 +124,10 @@ export const Receipt = z.object({
   })).max(RECEIPT_VMS_MAX),
   /** Whether there are more VMs than fit. */
   more: z.boolean(),
-  /**
-   * The seconds between its pulls and between its drills; 0: none. 0.6 sends neither these nor `incomplete`.
-   */
+  /** The seconds between its pulls and between its drills; 0: none. A stored receipt of 0.6 has neither. */
   every: z.int().min(0).max(1e9).optional(),
   test: Time.optional(),
-  /**
-   * Set if the vault has deleted the source. It then lists nothing and sets `more`, which 0.6 takes as
-   * unknown.
-   */
+  /** Set if the vault has deleted the source. It then lists nothing and sets `more`. */
   ended: z.boolean().optional(),
 }).openapi("VaultReceipt");
 export type Receipt = z.DataOf<typeof Receipt>;

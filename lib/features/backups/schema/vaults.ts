@@ -139,7 +139,7 @@ export const VaultList = z.object({ items: z.array(VaultSchema) }).openapi("Vaul
 export const HeldVmList = z.object({
   time: timestamp("When this was known; 0 if the vault has not reported yet"),
   expires: timestamp("At the source: after that, it is unknown whether the vault still has these").optional(),
-  detailed: flag("Whether the vault reports incomplete. One that runs 0.6 does not").optional(),
+  detailed: flag("Whether the vault reports incomplete. A report that 0.6 has left does not").optional(),
   more: flag("Whether the vault has more VMs than it could report"),
   items: z.array(
     z.object({

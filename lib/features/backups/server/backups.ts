@@ -103,7 +103,7 @@ export type BackupsOptions = OriginalOptions & SnapshotBackupOptions & {
   readonly platform: Pick<ClusterPlatform, "offers">;
   readonly queue: VmQueue;
   readonly associations: Pick<VmAssociations, "toRecord">;
-  readonly backupServices: BackupObjects & Pick<BackupServices, "slots" | "olderHosts">;
+  readonly backupServices: BackupObjects & Pick<BackupServices, "slots">;
   readonly clock: Clock;
 };
 
@@ -649,8 +649,6 @@ export class Backups implements BackupUseCases {
     if (request.quota !== undefined) await this.#requireMeasurable(place.pool);
     const defined = allDisks(storableDefinition(await hypervisor.definition(uuid)));
     const ids = new Map(defined.map(({ path, id }) => [path, id]));
-    const { obstacle } = this.folds;
-    if (obstacle && request.compress) control?.warn(msg`it is not compressed, because ${safe(obstacle)}`);
     return {
       ...request,
       place,
@@ -660,8 +658,6 @@ export class Backups implements BackupUseCases {
       previous,
       ids,
       chainMax: Math.min(request.chainMax ?? Infinity, BACKUP_CHAIN_MAX),
-      canFold: !obstacle,
-      compress: request.compress && !obstacle,
       isScheduled: request.scheduled || request.job !== undefined,
       isOffsite: request.isOffsite ?? backupServices.backupTargets.cached.size > 0,
       requireRoom: (mib, pool) => this.#room.reserve(place, mib, pool),

@@ -21,7 +21,7 @@ const BEING_READ = "a restore, a test or an upload is reading it";
 
 interface Options {
   readonly store: BackupStore;
-  readonly backupServices: Pick<BackupServices, "slots" | "olderHosts">;
+  readonly backupServices: Pick<BackupServices, "slots">;
   readonly room: Pick<SpaceReservations, "promise" | "requireLeft">;
   readonly work: { readonly closing: AbortSignal; awaited<T>(task: Promise<T>): Promise<T> };
   readonly log: Logger;
@@ -33,12 +33,6 @@ export class BackupFolds {
 
   constructor(options: Options) {
     this.#o = options;
-  }
-
-  /** Why backups can be neither folded nor compressed yet. */
-  get obstacle(): string | undefined {
-    const [host] = this.#o.backupServices.olderHosts();
-    return host === undefined ? undefined : `host "${host}" runs an older version`;
   }
 
   /** Drops backups from the lists, and deletes those that no other needs. @param names the newest first */
@@ -98,7 +92,6 @@ export class BackupFolds {
     const { store } = this.#o;
     const { pool } = await store.find(vm, name);
     await store.requireUnprotected({ vm, pool, name });
-    if (this.obstacle) throw new VirtxError("conflict", this.obstacle);
     await using slot = mode.isDryRun ? null : await this.#takeSlot(vm);
     if (slot === undefined) throw busy("its backups are being folded");
     if (await store.isInUse({ vm, pool, name })) throw busy(BEING_READ);

@@ -94,8 +94,6 @@ export interface GuestBackupPlan extends StagingRules {
   readonly incremental?: boolean | undefined;
   /** The most backups in a chain that is not folded. */
   readonly chainMax: number;
-  /** Whether all hosts can fold. */
-  readonly canFold?: boolean | undefined;
   readonly isScheduled?: boolean | undefined;
   /** Every so many backups, one is full. 0: never. */
   readonly fullEvery?: number | undefined;
@@ -281,7 +279,7 @@ export async function endGuestBackup(
  */
 export async function baseOf(
   { hypervisor, store, storage }: GuestBackupOptions,
-  { place, live, ids, previous, full, chainMax, canFold, isScheduled, fullEvery }: GuestBackupPlan,
+  { place, live, ids, previous, full, chainMax, isScheduled, fullEvery }: GuestBackupPlan,
   { path, tracked }: Omit<GuestDisk, "target">,
   bytes: number,
   isUnbroken: (record: ChangeRecord) => Promise<boolean>,
@@ -289,12 +287,12 @@ export async function baseOf(
 ): Promise<DiskBase> {
   const id = ids.get(path);
   const before = previous && id !== undefined ? diskWithId(previous, id) : undefined;
-  if (full || chainMax === 1 && !canFold) return { why: "that was asked for" };
+  if (full) return { why: "that was asked for" };
   if (tracked === undefined) return { why: "only qcow2 files record their changes" };
   if (previous === undefined || before === undefined) return { why: "there is no backup to build on" };
-  // Older hosts, and whoever restores by hand, rely on the names of a chain being in order.
+  // Whoever restores by hand relies on the names of a chain being in order.
   if (previous.name > place.name) return { why: `backup ${previous.name} is dated in the future` };
-  // They also follow a chain by the path. Only an adoption or its undo keeps the file, as the bitmap proves.
+  // A chain is also followed by path. Only an adoption or its undo keeps the file, as the bitmap proves.
   if (before.path !== path && isHostFile(before.path) === isHostFile(path)) {
     return { why: "its path has changed" };
   }
@@ -306,7 +304,7 @@ export async function baseOf(
     const chain = await store.chain(previous, before.path);
     const manifests = chain.map(({ backup }) => backup.manifest);
     // A manual backup must not make a job's chain start anew. Files without checksums are never folded.
-    const isFolded = canFold && manifests.every(({ checksums }) => checksums) &&
+    const isFolded = manifests.every(({ checksums }) => checksums) &&
       (isScheduled || manifests.some(({ scheduled, job }) => scheduled || job));
     if (chain.length >= (isFolded ? FOLDED_CHAIN_MAX : chainMax)) {
       return { why: `the last ${chain.length} backups build on each other` };

@@ -244,7 +244,7 @@ export class BackupSchedule {
       if (this.#deferrals.hasFailed(plan.causes.fold)) await this.#fold(plan, track);
       await makingRoom(() => this.#backUp(plan, track), async () => {
         const hasDropped = await this.#prune(plan, track);
-        if (hasDropped && !this.#o.backups.folds.obstacle) await this.#fold(plan, track);
+        if (hasDropped) await this.#fold(plan, track);
         return hasDropped;
       });
       plan.stage = undefined;
@@ -335,7 +335,7 @@ export class BackupSchedule {
     const now = clock(), { own, sound } = await this.#backupsOf(plan), last = own.at(-1);
     if (last === undefined || last !== sound.at(-1) || !await backups.isUnchangedSince(last)) {
       const options = { pool, full: false, exclude: [], deadline: BACKUP_DEADLINE_S };
-      // Older hosts would prune a job's backups by the VM's own rule if they were marked as scheduled.
+      // `scheduled` puts a backup under the retention of the VM's own schedule.
       const origin = { scheduled: !job, job: job?.name, isOffsite: !!job?.target };
       const limits = {
         chainMax: keepTotal(keepOf(plan)),
@@ -343,7 +343,7 @@ export class BackupSchedule {
         mustStage: job && !job.allowstall,
         compress: job?.compress,
         fullEvery: job?.fullevery,
-        compareEvery: backups.folds.obstacle ? undefined : COMPARE_EVERY,
+        compareEvery: COMPARE_EVERY,
       };
       await track(
         "VmBackup",
@@ -360,9 +360,9 @@ export class BackupSchedule {
     const rule = { keep: keepOf(plan), job: job?.name, timezone: job?.timezone };
     let { all, own, sound } = await this.#backupsOf(plan);
     const latest = own.at(-1);
-    const canFold = backups.folds.obstacle === undefined;
-    const dropped = canFold ? unretainedBackups : expiredBackups;
-    if (latest === undefined || !sound.includes(latest) || dropped(all, rule).length === 0) return false;
+    if (latest === undefined || !sound.includes(latest) || unretainedBackups(all, rule).length === 0) {
+      return false;
+    }
     const trustedMs = expiredBackups(all, rule).length === 0 ? BASES_TRUSTED_MS : 0;
     // Nothing is pruned until the latest backup has been read back intact.
     await track("BackupVerify", vm, async (control) => {
@@ -371,13 +371,11 @@ export class BackupSchedule {
     if (!all.some(({ name, flaw }) => name === latest.name && flaw === "")) return false;
     // On a line that is slower than retention, no upload would ever finish.
     const busy = job?.target ? (await offsite()).transferring(vm) : [];
-    const names = dropped(all, rule, busy).map(({ name }) => name);
-    if (canFold) {
-      await onStorage(msg`Cannot prune its backups`, () => backups.folds.expire(vm, plan.rule.pool, names));
-      plan.folding = undefined;
-      plan.foldAt = 0;
-      plan.foldDue ??= this.#o.clock();
-    } else for (const name of names) await backups.delete(vm, name);
+    const names = unretainedBackups(all, rule, busy).map(({ name }) => name);
+    await onStorage(msg`Cannot prune its backups`, () => backups.folds.expire(vm, plan.rule.pool, names));
+    plan.folding = undefined;
+    plan.foldAt = 0;
+    plan.foldDue ??= this.#o.clock();
     return names.length > 0;
   }
 
@@ -419,14 +417,13 @@ export class BackupSchedule {
       let isDone = false;
       plan.folding = "running";
       try {
-        isDone = !folds.obstacle &&
-          await onStorage(
-            msg`Cannot fold its backups`,
-            () => folds.foldDue(vm, pool, track, jobOf(plan)?.bandwidth),
-          );
+        isDone = await onStorage(
+          msg`Cannot fold its backups`,
+          () => folds.foldDue(vm, pool, track, jobOf(plan)?.bandwidth),
+        );
       } finally {
         plan.folding = isDone ? "done" : undefined;
-        plan.foldDue = isDone || folds.obstacle ? undefined : plan.foldDue ?? clock();
+        plan.foldDue = isDone ? undefined : plan.foldDue ?? clock();
       }
       plan.foldAt = isDone ? 0 : clock() + FOLD_RETRY_MS;
       return 0;
@@ -434,9 +431,9 @@ export class BackupSchedule {
   }
 
   #reportSuspects({ key }: PlanState, all: readonly Backup[], own: readonly StoredBackup[]): void {
-    const { backups, health } = this.#o;
+    const { health } = this.#o;
     const problem = comparisonProblem(all, own.at(-1));
-    if (problem && !backups.folds.obstacle) health?.report(`suspect ${key}`, problem);
+    if (problem) health?.report(`suspect ${key}`, problem);
     else health?.clear(`suspect ${key}`);
   }
 }

@@ -82,8 +82,6 @@ const NoteSchema = z.object({
 /** What jobs and targets need of the cluster. */
 export interface BackupServices extends BackupObjects {
   readonly slots: WorkSlots;
-  /** The names of the hosts that can handle neither folded nor compressed backups. */
-  readonly olderHosts: () => readonly string[];
   readonly identity: () => Promise<ClusterIdentity>;
   /** Both are undefined unless the cluster is secured. */
   readonly secrets: {

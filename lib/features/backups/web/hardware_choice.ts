@@ -43,7 +43,7 @@ export function hardwareFields(saved: Pick<Vmdef, "tpm">): readonly FieldSpec<Ha
   ];
 }
 
-/** @returns hardware: undefined unless something was chosen, because hosts up to 0.6 refuse that field */
+/** @returns hardware: undefined unless something was chosen */
 export function hardwarePlan(
   { video, firmware, no_tpm, ...typed }: HardwareValues,
 ): { readonly hardware: HardwareChoice | undefined; readonly words: readonly string[] } {

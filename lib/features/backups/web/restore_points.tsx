@@ -78,8 +78,7 @@ export function useOffsitePoints(props: VmTabProps): FoundPoints {
     return await Promise.all(
       targets.map((target) =>
         ask("GET /backup-targets/{name}/backups", { name: target.name, query: { vm }, signal }).then(
-          // An older host lists those of all VMs.
-          ({ items }) => ({ target, backups: items.filter((one) => one.vm === vm), gaps: [] }),
+          ({ items }) => ({ target, backups: items, gaps: [] }),
           (error) => ({
             target,
             backups: [],

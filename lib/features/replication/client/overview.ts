@@ -30,7 +30,7 @@ export function problemsOn(servers: readonly ServerOverview[]): readonly Problem
 
 export type GroupedProblem = Omit<ProblemOnServer, "subject" | "muted"> & Groupable;
 
-/** One row for the problems of a server that have one cause. Servers up to 0.6 are grouped by code. */
+/** One row for the problems of a server that have one cause. */
 export function problemGroupsOn(servers: readonly ServerOverview[]): readonly Group<GroupedProblem>[] {
   const problems = problemsOn(servers).map((problem) => ({
     ...problem,

@@ -11,9 +11,9 @@ export interface Settings {
   readonly pools: Readonly<Record<string, string>>;
   /** The networks at the remote, by the VM's networks or MAC addresses: NAME, bridge:NAME or network:NAME. */
   readonly networks: Readonly<Record<string, string>>;
-  /** Seconds between two verifications, or 0 for none. Absent for the default, as 0.4.0 has it. */
+  /** Seconds between two verifications, or 0 for none. Absent for the default. */
   readonly verify?: number | undefined;
-  /** Whether the VM starts while the remote does not answer. Absent for no, as earlier versions have it. */
+  /** Whether the VM starts while the remote does not answer. Absent for no. */
   readonly startalone?: boolean | undefined;
 }
 

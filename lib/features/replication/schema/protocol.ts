@@ -46,7 +46,7 @@ export const DiskSchema = z.object({
 export const Hello = z.object({
   authorities: z.string().max(32_768),
   hosts: RemoteHosts,
-  /** Those that all of its hosts have. 0.4.0 sends none. */
+  /** Those that all of its hosts have. A remote that sends none is too old, and has to be told so. */
   capabilities: z.array(z.string().max(64)).max(256).optional(),
   /** For how long it keeps what the other side deletes or overwrites. */
   trashDays: z.int().min(0).max(TRASH_DAYS_MAX).optional(),
@@ -97,7 +97,7 @@ export const Begun = z.object({
   state: z.array(Digest),
   /** What cannot be read of the latest point, and so has to be sent again. */
   damage: z.object({ bytes: Offset, parts: z.array(Line).max(2 * DISKS_MAX) }).optional(),
-  /** Whether that point is from a host of 0.4.0, which may have trusted a bitmap wrongly. */
+  /** Whether that point was stored for a source of 0.4.0, which may have trusted a bitmap wrongly. */
   isFromOldSource: z.boolean().optional(),
 }).openapi("ReplicaBegun");
 
@@ -124,8 +124,8 @@ export const Commit = Bases.omit({ pendingMiB: true }).extend({
   state: StateDigestsSchema,
   /** Instead of the setting. */
   keep: SettingsSchema.shape.keep.optional(),
-  /** How long ago the replica was verified, if ever. 0.4.0 omits all of this. */
-  verification: z.object({ ageMs: Offset.optional() }).optional(),
+  /** How long ago the replica was verified, if ever. */
+  verification: z.object({ ageMs: Offset.optional() }),
   reported: SourceReportSchema.optional(),
 }).openapi("ReplicaCommit");
 export const Committed = z.object({

@@ -26,7 +26,7 @@ const Contents = z.object({
     subject: text("The name of what has it; empty for the cluster").max(255),
     reason: text("What is wrong").max(1_000),
     since: timestamp("When it was first seen"),
-    title: text("The kind of problem in a few words. Missing up to version 0.6, like the next fields").max(
+    title: text("The kind of problem in a few words").max(
       255,
     ).optional(),
     kind: text("Of its subject").max(64).optional(),
@@ -71,7 +71,6 @@ export const Visitor = z.object({
   isProtected: z.boolean(),
   /** Whether the person has come from the cluster that is asked, and so needs no link. */
   isReturning: z.boolean().optional(),
-  /** Missing if a host of that cluster has version 0.6 or older. */
   login: LoginReference.optional(),
 }).openapi("RemoteVisitor");
 export type Visitor = z.DataOf<typeof Visitor>;

@@ -30,7 +30,7 @@ export const REMEDIES: RemedyControls = {
   "vm switchover": rowButton("Switch over", REPLICAS, "Switch over"),
 };
 
-/** Older hosts do not say which selector they mean, so the user has to enter it. */
+/** If the suggestion names no selector, the user has to enter it. */
 async function leaveOut({ args }: Suggestion): Promise<void> {
   const valuesOf = (flag: string): string[] => args.filter((_, at) => args[at - 1] === flag);
   const [selector] = valuesOf("-l");

@@ -247,7 +247,6 @@ async function edit({ name }: Remote): Promise<void> {
       { key: "acceptsmemory", label: "Let it move guests here with their memory" },
     ],
     plan({ quota, bandwidth: typed, pool, address, host, trashdays: days, ...chosen }) {
-      // Older hosts refuse the field.
       const acceptsmemory = chosen.acceptsmemory === !!old.acceptsMemory ? undefined : chosen.acceptsmemory;
       const trashdays = countIn({ trashdays: days }, "trashdays", old.trashDays && 0);
       const bandwidth = typed || (old.bitrate ? "0" : undefined);

@@ -124,7 +124,6 @@ export async function editReplication(old?: Replica, isBySelector: boolean = fal
       const { vm, remote } = values;
       const interval = parsed(values, "verify", (text) => parseVerify(text || "none", ""));
       const settings = {
-        // Older hosts refuse these two fields.
         startalone: values.startalone === startalone ? undefined : values.startalone,
         verify: verifyText(interval) === verifyText(verify) ? undefined : interval,
         every: parsed(values, "every", (text) => Math.ceil(parseDuration(text, "") / 1_000)),
@@ -185,7 +184,6 @@ interface SwitchoverValues {
   readonly final: boolean;
 }
 
-/** Older hosts refuse the fields that are left out. */
 export function switchoverBody(
   { stop, weaker, final }: SwitchoverValues,
 ): BodyOf<"POST /vms/{uuid}/switchover"> {

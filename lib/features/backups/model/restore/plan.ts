@@ -1,8 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/**
- * What a restore does, as the definition for a create or an update. Hosts plan with it, and so do clients
- * whose host is too old for that.
- */
+/** What a restore does, as the definition for a create or an update. */
 import type { BackupDisk } from "../../../../model/api.gen.ts";
 import { namedDisk } from "../../../../model/definition/disk_names.ts";
 import { savedDiskId } from "../../../../model/definition/saved_disks.ts";

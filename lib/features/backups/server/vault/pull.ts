@@ -51,7 +51,7 @@ export interface PullRequest {
 export class Pull {
   /**
    * Set once it has been through all VMs: the time up to which it has fetched what it could, and has heard
-   * of the source's schedules. 0 for a source of 0.6, whose silence may be a weekly job or a VM that is off.
+   * of the source's schedules.
    */
   checked: number | undefined;
   /** Whether nothing has cut it short, so that {@link failures} has all that is wrong. */
@@ -82,9 +82,7 @@ export class Pull {
     const unmatched = new Set(wanted);
     const missing = new Set<string>();
     const began = this.#site.clock();
-    let hasPauses = true;
     for await (const page of this.#pages()) {
-      hasPauses &&= page.hasPauses === true;
       for (const pool of page.missing) if (missing.size < FAILURES_SHOWN) missing.add(pool);
       for (const entry of page.items) {
         listed.add(entry.vm);
@@ -94,7 +92,7 @@ export class Pull {
         await this.#forVm(entry.vm, entry.name, () => this.#pullVm(entry));
       }
     }
-    this.checked = hasPauses ? began : 0;
+    this.checked = began;
     for (const name of unmatched) {
       this.failures.push({ key: `name ${name}`, reason: msg`the source has no backup of "${name}"` });
     }

@@ -16,7 +16,7 @@ function byIdAndDisk<Value extends z.ZodType>(
   return z.record(z.string().refine(isUuid), z.record(z.string(), value));
 }
 
-/** 0.4.0 only knows `checkpoints` and `isStaging`, and drops the rest. */
+/** A mark that 0.4.0 has stored only has `checkpoints` and `isStaging`. */
 const TrackingSchema = z.object({
   /** By the ID of each checkpoint and the key of each disk: the file in which its bitmap began. */
   checkpoints: byIdAndDisk(z.string()),

@@ -211,8 +211,8 @@ export class Receiver {
       );
       const manifest = await store.write({
         ...session.manifest,
-        verified: verification?.ageMs === undefined ? undefined : Math.max(1, clock() - verification.ageMs),
-        isFromOldSource: verification === undefined,
+        verified: verification.ageMs === undefined ? undefined : Math.max(1, clock() - verification.ageMs),
+        isFromOldSource: false,
         ...history,
       });
       const point = manifest.points.at(-1) ?? arrived;

@@ -39,7 +39,7 @@ export async function reserveLatest(
   await remoteVms.change(vm, (now) => now && { ...now, latest });
 }
 
-/** Makes the reservations match these roles, which older hosts change without reserving anything. */
+/** Makes the reservations match these roles, which versions up to 0.4 have stored without a reservation. */
 export async function catchUp(site: Site, records: Iterable<Replication>): Promise<void> {
   const entries = site.remoteVms.cached;
   const behind = [...records].filter((record) => isBehind(entries.get(record.vm), record));

@@ -179,15 +179,6 @@ Deno.test("an honest source raises no alert in 400 days, and has a backup of eac
   }
 });
 
-Deno.test("the simulation finds the faults of 0.6.0's rules", async () => {
-  assert.deepEqual([...await simulate(RULES_OF_0_6, HOSTILE, 1)].sort(), [
-    "--latest misses a disk",
-    "a copy is gone before its time",
-    "the last copy of a disk is gone",
-  ]);
-  assert.ok((await simulate(RULES_OF_0_6, HONEST, 1)).has("a day has no backup"));
-});
-
 Deno.test("a disk that was left out and then skipped is lost by 0.6.0's rules, and stops pruning after an upgrade", async () => {
   const source = new Source(seededRandom(1));
   const vault = new Vault(RULES_OF_0_6, { keep: { daily: 2 }, timezone: "UTC" });

@@ -56,16 +56,13 @@ Deno.test("every step of a fold leaves the kept backups restorable, and the next
   await site.requireRestorable(kept);
 });
 
-Deno.test("a fold waits for readers and older hosts, and gives damage no new checksum", async () => {
+Deno.test("a fold waits for readers, and gives damage no new checksum", async () => {
   await using site = await chainSite(4);
   const { vm, store, backups, hooks } = site;
   const base = await site.add(1);
   const middle = await site.add(0.2);
   const top = await site.add(0.2);
   const hold = (): Promise<AsyncDisposable> => store.hold({ vm, pool: POOL, name: top });
-  Object.assign(site.host.backupServices, { olderHosts: () => ["virt2"] });
-  await assert.rejects(backups.fold(vm, middle), /host "virt2" runs an older version/);
-  Object.assign(site.host.backupServices, { olderHosts: () => [] });
   {
     await using held = new AsyncDisposableStack();
     const before = await Deno.readFile(site.file(top));

@@ -180,21 +180,4 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
       );
     }
   });
-
-  await t.step("the client plans by itself for a host without these routes", async () => {
-    await using older = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, (request) => {
-      const { pathname, search } = new URL(request.url);
-      return fetch(server + pathname.replace(/\/restore$/, "/unknown") + search, request);
-    });
-    const there = `--server http://127.0.0.1:${older.addr.port}`;
-    await onDisks("write", "two", 8, 9, 10);
-    assert.match(
-      await must(`backup restore two ${backup} --dry-run ${there}`),
-      /is replaced by[^]*is not in backup/,
-    );
-    await must(`backup restore two ${backup} --yes ${there}`);
-    await onDisks("read", "two", 1, 2, 10);
-    assert.match(await must(`backup restore two ${backup} --name older ${there}`), /keeps the tags/);
-    await onDisks("read", "older", 1, 2);
-  });
 });

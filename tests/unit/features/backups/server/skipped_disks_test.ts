@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { until } from "../../../../../scripts/lab/until.ts";
-import { upgradeObstacles } from "../../../../../lib/vm/changes/firmware_change.ts";
 import { skipBackupWarnings } from "../../../../../lib/vm/foreign/losses.ts";
 import { readProxmox } from "../../../../../lib/vm/foreign/proxmox.ts";
 import { runInProcess } from "../../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../../support/daemon_process.ts";
 import { run } from "../../../../support/run.ts";
-import { SMALL_VMDEF } from "../../../../support/vmdef_examples.ts";
 
 Deno.test("a disk with skip-backup", async (t) => {
   await using root = await daemonStorage();
@@ -97,11 +95,4 @@ Deno.test("Proxmox's backup=0 becomes skip_backup", () => {
     skipBackupWarnings(disks).join("|"),
     /^disk "[^"|]+" gets skip-backup, so backups leave it out$/,
   );
-});
-
-Deno.test("skip_backup waits for the hosts that would ignore it", () => {
-  const def = { ...SMALL_VMDEF, osdisk: { ...SMALL_VMDEF.osdisk, skip_backup: true } };
-  const older = (capability: string) => capability === "skip_backup" ? ["old"] : [];
-  assert.match(upgradeObstacles(older, def, SMALL_VMDEF)[0]?.message ?? "", /skip-backup .* "old" is not/);
-  assert.deepEqual(upgradeObstacles(older, def, def), []);
 });

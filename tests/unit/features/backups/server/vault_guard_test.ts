@@ -146,16 +146,9 @@ Deno.test("a vault misses no VM before a pull has heard of its source's schedule
     await site.pull();
     return await site.problems();
   };
-  // As 0.6 answers. The first VM may be off, or have a weekly job.
-  site.hooks.lies.catalog = async (after) => ({ ...await site.honest.catalog(after), hasPauses: undefined });
-  await site.backUp({});
-  for (const days of [0, 3, 40]) assert.equal(await afterDays(days), "");
-  assert.ok((await site.vaults.vms("berlin")).items.every(({ overdue, note }) => !overdue && note === ""));
-  assert.equal(site.vaults.puller.nameOf(site.vm), "web");
-
-  site.hooks.lies = {};
   site.hooks.pause = 3_600;
-  assert.equal(await afterDays(1), "", "the source is upgraded");
+  await site.backUp({});
+  assert.equal(await afterDays(0), "");
   site.pass(3 * DAY_MS);
   await site.backUp({}, daily);
   await site.pull({ vms: [daily] });
