@@ -17,9 +17,6 @@ export interface Settings {
   readonly startalone?: boolean | undefined;
 }
 
-/** The capability of hosts that check a switchover before they have a replica of the VM. */
-export const FIRST_SWITCHOVER_CAPABILITY = "first_switchover";
-
 /** What a promotion without the source's word risks if the VM has `startalone`. */
 export const START_ALONE_RISK =
   "its source starts it without asking while this cluster is out of reach, so it could run twice; " +

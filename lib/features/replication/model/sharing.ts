@@ -8,8 +8,6 @@ export const VISIT_MS = 12 * 3_600_000;
 export const LEASE_MS = 15 * 60_000;
 /** Each renewal rewrites the access list, so it waits until only this much is left. */
 const RENEW_BELOW_MS = 10 * 60_000;
-/** The capability of hosts that tie a visit to its login at home. */
-export const CHECKED_VISITS_CAPABILITY = "checked_visits";
 /** Of one remote, so that it cannot use up the cluster's tokens. */
 export const VISITORS_MAX = 100;
 export const OVERVIEW_VMS_MAX = 10_000;

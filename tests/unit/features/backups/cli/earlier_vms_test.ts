@@ -11,12 +11,11 @@ Deno.test("remembered names hide no backups of a deleted VM", async (t) => {
   await using root = await daemonStorage();
   await using daemon = DaemonProcess.spawn(root);
   const upstream = await daemon.ready();
-  let trash: "answers" | "is old" | "fails" = "answers";
+  let trash: "answers" | "fails" = "answers";
   await using proxy = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, async ({ url }) => {
     const { pathname, search } = new URL(url);
     if (pathname === "/trash" && trash === "fails") return new Response(null, { status: 503 });
-    const isRefused = pathname === "/trash" && trash === "is old" && search !== "";
-    return await fetch(upstream + pathname + (isRefused ? "?unheard=1" : search));
+    return await fetch(upstream + pathname + search);
   });
   const virtx = async (line: string, server = upstream) => {
     const env = { VIRTX_API_SERVER: server, HOME: home.path };
@@ -73,7 +72,7 @@ Deno.test("remembered names hide no backups of a deleted VM", async (t) => {
     await virtx("backup restore copied --name copy --dry-run");
   });
 
-  await t.step("only the trash has the last name, also on a host that cannot filter it", async () => {
+  await t.step("only the trash has the last name", async () => {
     const renamed = await create("db");
     await virtx("vm backup db");
     await virtx("vm update web --name away");
@@ -81,12 +80,10 @@ Deno.test("remembered names hide no backups of a deleted VM", async (t) => {
     await virtx("vm delete web --storage --yes");
     await virtx("vm update away --name web");
     await create("db");
-    for (trash of ["answers", "is old"] as const) {
-      assert.ok((await remember()).includes(renamed), trash);
-      const ofDb = await virtx("backup list db", `http://127.0.0.1:${proxy.addr.port}`);
-      assert.ok(!ofDb.includes(`"db" is ${renamed}`), trash);
-      assert.match(ofDb, /An earlier VM "db" is now called "web" \(deleted/, trash);
-    }
+    assert.ok((await remember()).includes(renamed));
+    const ofDb = await virtx("backup list db", `http://127.0.0.1:${proxy.addr.port}`);
+    assert.ok(!ofDb.includes(`"db" is ${renamed}`));
+    assert.match(ofDb, /An earlier VM "db" is now called "web" \(deleted/);
   });
 
   await t.step("a trash that cannot be read is not taken for an empty one", async () => {
