@@ -35,11 +35,9 @@ export async function gatherFacts(
     attempt(async () => (await ask("GET /replicas", {})).items),
     attempt(async () => (await ask("GET /remotes", {})).items),
     attempt(() => ask("GET /tokens", {}).catch(unless("unimplemented"))),
-    attempt(async () =>
-      (await ask("GET /users", {}).catch(unless("no_such_path", "unimplemented")))?.items ?? []
-    ),
+    attempt(async () => (await ask("GET /users", {}).catch(unless("unimplemented")))?.items ?? []),
     attempt(() => ask("GET /login/policy", {})),
-    attempt(() => ask("GET /oidc", {}).catch(unless("no_such_path", "not_found", "unimplemented"))),
+    attempt(() => ask("GET /oidc", {}).catch(unless("not_found", "unimplemented"))),
   ]);
   const isUnsecured = "value" in tokenList && tokenList.value === undefined;
   const joinTokens = isUnsecured

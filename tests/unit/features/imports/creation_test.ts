@@ -53,5 +53,5 @@ Deno.test("an import plan that asks for a live import does not fall back", async
 });
 
 Deno.test("an import plan gives no VM to a host of the prototype", async () => {
-  await assert.rejects(planned(false, true), /first upgrade host "virt1"/);
+  await assert.rejects(planned(false, true), /host "virt1" does not run virtxd/);
 });

@@ -220,6 +220,6 @@ async function hostFor(
     "no_suitable_host",
     capable.length > 0
       ? `no host can start it: ${refusalsOf(capable)}`
-      : `first upgrade host "${entry.host}"`,
+      : `host "${entry.host}" does not run virtxd`,
   );
 }
