@@ -4,8 +4,6 @@ import { holderWidenings } from "../../../model/access/widening.ts";
 import type { LoginPolicyOptions, UserAccount } from "../../../model/api.gen.ts";
 import { type Effect, widening } from "../../../model/effect.ts";
 
-/** It obeys disabled accounts, resets of only the password, and the stricter rules for logins. */
-export const CONTROLS_CAPABILITY = "account_controls";
 export const USERS = { name: "users", called: "the user", widenings: userWidenings } as const;
 export const LOGIN_POLICY = {
   name: "login-policy",

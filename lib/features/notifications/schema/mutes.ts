@@ -5,7 +5,6 @@ import { ProblemMuteSchema } from "../../../wire/problem_list.ts";
 import * as z from "../../../wire/zod.ts";
 import { DAY_S } from "./targets.ts";
 
-export const MUTES_CAPABILITY = "problem_mutes";
 /** All mutes are one object with this name, since hosts poll every object that there has ever been. */
 export const ALL_MUTES = "all";
 const PROBLEMS_MAX = 10_000;

@@ -84,7 +84,6 @@ export function addSearchOperations(api: RouteContext, search: HostSearch): void
     );
     const [ofHosts, listed] = await Promise.all([
       sharesOfHosts(api, vms.values(), {
-        capability: "search",
         path: (host) => `/hosts/${host}/search?${new URLSearchParams({ q })}`,
         own: () => ownShare(words),
         parse: (answer) => ShareSchema.safeParse(answer).data,

@@ -66,7 +66,6 @@ export function addSnapshotListOperations(api: RouteContext, snapshots: HostSnap
   }, async ({ query, exchange, request }) => {
     const vms = visibleVms(api, exchange.principal);
     const { shares, missing } = await sharesOfHosts(api, vms.values(), {
-      capability: "snapshot_list",
       path: (host) => `/hosts/${host}/snapshots?${new URLSearchParams(given(query))}`,
       own: () => snapshots.list(filterOf(query)),
       parse: (answer) => ListSchema.safeParse(answer).data,
