@@ -86,7 +86,6 @@ const CHANGE_MS = 300_000;
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServices {
   readonly vms: VmUseCases;
-  readonly compat?: unknown;
   /** Without it, no host is ranked or drained. */
   readonly scheduling?: SchedulingUseCases;
   /** Each adds the routes of a feature. */

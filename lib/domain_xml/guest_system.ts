@@ -39,7 +39,7 @@ export function readGuestSystem(domain: XmlElement): GuestSystem | undefined {
 export function writeGuestSystem(domain: XmlNode, os: GuestSystem | undefined, context: DomainContext): void {
   const before = readGuestSystem(domain);
   if (before === os) return;
-  // Versions that know no profiles still see Windows.
+  // Tools that know no profiles still see Windows.
   const names = { name: isWindows(os) ? "windows" : os, profile: profileOf(os) && os };
   putMetadata(domain, NAMESPACE, os && element("data-os", { xmlns: NAMESPACE, ...names }));
   if (isWindows(os) !== isWindows(before)) suitWindows(domain, isWindows(os), context);

@@ -26,9 +26,6 @@ export interface StreamBase {
 /** The operation that shows the progress of a VM's streams. */
 export const STREAM_OPERATION = "DiskStream";
 
-/** All hosts need it: others would neither keep the source nor resume the copy. */
-export const STREAMS_CAPABILITY = "disk_streams";
-
 export const STILL_STREAMING =
   msg`its disks are still being copied in the background; see [virtx operation list]`;
 

@@ -4,10 +4,6 @@ import { isUuid } from "./uuid.ts";
 
 /** What the user has to replace. */
 export const PLACEHOLDER = /^(VM|NAME|POOL\/NAME|<.*>)$/;
-/** The words with which a sentence goes on after a command. */
-export const PROSE: readonly string[] =
-  ("adds again and at can clears defines deletes does ends first for frees has is keeps lets lists " +
-    "makes moves on or puts replaces sets shows takes there to drops virtx").split(" ");
 const SHELL_WORD = /^[\w/][\w@%+=:,./-]*(?<![,.:])$/;
 
 /** How a command names something: by its UUID if a shell or the CLI would misread the name. */

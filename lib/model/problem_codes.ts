@@ -161,11 +161,6 @@ export const PROBLEM_CODES = {
     "Fence device does not work",
     msg`Fix the cause; until then, a failover waits for the host's lease`,
   ],
-  firewall_outdated: [
-    "warning",
-    "Host cannot enforce the firewall",
-    msg`Upgrade the host, or move its VMs on managed networks to other hosts`,
-  ],
   forward_conflict: [
     "warning",
     "Port forward conflicts with a service",
@@ -540,7 +535,7 @@ export const EVENT_CODES = {
   ha_restart_failed: ["critical", "HA restart failed", msg`See [virtx ha status] for the next attempt`],
 } as const satisfies Record<string, ProblemEntry>;
 
-/** The title for a problem that an older host reports without one. */
+/** The title of a problem that has none of its own. */
 export function problemTitle(code: string): string {
   const entries: Readonly<Record<string, ProblemEntry>> = { ...EVENT_CODES, ...PROBLEM_CODES };
   return Object.hasOwn(entries, code) && entries[code]?.[1] || code;

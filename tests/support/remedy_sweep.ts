@@ -77,7 +77,7 @@ export async function sweepRemedies(t: Deno.TestContext, all: readonly SourceTex
     );
   });
 
-  await t.step("go on after a command with a word that ends it (see PROSE in suggestions.ts)", () => {
+  await t.step("go on after a command with a word that ends it (see PROSE in prose_commands.ts)", () => {
     const isProse = (word: string): boolean => /^(?!(yes|no|off)$)[a-z']+$/.test(word);
     assert.deepEqual(suggestions.filter(({ words }) => words.some(isProse)).map(({ text }) => text), []);
   });

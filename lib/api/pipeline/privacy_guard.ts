@@ -21,7 +21,7 @@ import type { User } from "../../model/access/principal.ts";
 
 /**
  * The one place that hides other VMs from users with a private scope. It wraps everything else that a request
- * passes, on the host that receives it, so the hosts that it is forwarded to may run any version.
+ * passes, on the host that receives it.
  */
 export class PrivacyGuard {
   readonly #inventory: KnownVms;

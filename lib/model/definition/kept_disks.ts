@@ -24,7 +24,7 @@ export interface Handover {
 
 /** How a client reaches its host. */
 export interface KeptDiskSource {
-  /** Undefined if the host is 0.5.0, which only lists. */
+  /** Undefined if the host has no such route. */
   pair(request: KeptDiskRequest): Promise<KeptDiskPairing | undefined>;
   list(): Promise<readonly KeptDisk[]>;
 }

@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Finds the commands in a message that declares none. Hosts up to 0.5 send only the text. */
+/** Finds the commands in a text that declares none. The tests of messages search the source with it. */
 import { Message, type MessageCommand, type MessageLike } from "../message.ts";
 import { REMEDY_ACTIONS } from "./actions.ts";
-import { PROSE } from "../operand.ts";
 import { quotedIn } from "../quoted_text.ts";
 
+/** The words with which a sentence goes on after a command. */
+const PROSE: readonly string[] =
+  ("adds again and at can clears defines deletes does ends first for frees has is keeps lets lists " +
+    "makes moves on or puts replaces sets shows takes there to drops virtx").split(" ");
 const COMMAND_NAMES = Object.keys(REMEDY_ACTIONS).map((action) => action.replace(/ --.*/, ""))
   .sort((a, b) => b.length - a.length);
 /** Punctuation is part of a word only in its middle, as in `lan,mac=52:54:00:00:00:01`. */
@@ -33,8 +36,7 @@ export function commandsInProse(message: string, names: readonly string[] = []):
 }
 
 /**
- * A message with the commands that its text spells, unless it has declared them. Call it only for what an
- * older host may have written.
+ * A message with the commands that its text spells, unless it has declared them.
  * @param names those that the text may have without quotes
  */
 export function withProseCommands(given: MessageLike, names: readonly string[] = []): Message {

@@ -19,7 +19,7 @@ const WORDS: Readonly<Record<TrashKind, string>> = {
 
 type Described = Pick<TrashedVm, "kind" | "definition">;
 
-/** Hosts of 0.3.0 and before only tell deleted VMs from files. */
+/** The API declares `kind` as optional. */
 export function trashKind({ kind, definition }: Described): TrashKind {
   return kind ?? (definition ? "vm" : "disks");
 }

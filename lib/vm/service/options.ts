@@ -29,7 +29,6 @@ import type { OtherHosts } from "../interfaces/other_hosts.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
 import type { RemoteVms } from "../ownership/remote_vms.ts";
 import type { SavedAssociations } from "../../registry/saved_associations.ts";
-import type { HostsWithout } from "../changes/firmware_change.ts";
 import type { TrackWork } from "../streams/streams.ts";
 
 /** Dependencies of the VM service. `fault` is called at each named step of a change. */
@@ -63,7 +62,6 @@ export interface VmServiceOptions {
   readonly migrations: MigrationRecords;
   /** For tests with a GnuTLS that renews its keys after fewer records. */
   readonly rekeyRecords?: number | undefined;
-  readonly hostsWithout?: HostsWithout | undefined;
   readonly peers: MigrationPeers;
   /** Without it, no workflow starts a VM on another host. */
   readonly others?: OtherHosts | undefined;

@@ -21,7 +21,6 @@ const FULL = { capacity: 100_000, free: 10 };
 const ONLY_IN_CLUSTERS: readonly ProblemCode[] = [
   "ca_single_holder",
   "clock_skew",
-  "firewall_outdated",
   "ha_no_capacity",
   "peer_data_invalid",
   "replication_unguarded",
