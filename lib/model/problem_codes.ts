@@ -378,7 +378,11 @@ export const PROBLEM_CODES = {
     "Replica could not take over",
     msg`Fix the cause at the remote, or map networks with [virtx vm replicate --net]`,
   ],
-  replication_unguarded: ["warning", "Older hosts ignore replication", msg`Upgrade or remove those hosts`],
+  replication_unguarded: [
+    "warning",
+    "Some hosts ignore replication",
+    msg`Install virtxd on those hosts, or remove them`,
+  ],
   restic_missing: ["warning", "restic is not installed", msg`Install restic on the host, and restart virtxd`],
   secrets_unavailable: [
     "warning",
@@ -399,7 +403,7 @@ export const PROBLEM_CODES = {
   snapshot_job_incomplete: [
     "warning",
     "Snapshot job skips VMs",
-    msg`Upgrade the hosts that it names, or correct or delete the job; see [virtx snapshot job list]`,
+    msg`Install virtxd on the hosts of the VMs that it names, or correct or delete the job; see [virtx snapshot job list]`,
   ],
   snapshot_late: ["warning", "Snapshot is overdue", msg`See [virtx operation list] for what holds it up`],
   state_unwritable: [

@@ -39,8 +39,8 @@ export interface KeptOwnersOptions {
  * again. An NFS server checks the owner at each request, so the other guest would get I/O errors.
  *
  * So virtxd gives the images to QEMU's user itself, and tells libvirt to leave them alone. Only the guest has
- * that label, and takes it along when it migrates. The definition has it just during the start, because
- * earlier versions do not take a VM with a label over. The same goes for {@link withWholeChains}.
+ * that label, and takes it along when it migrates. The definition has it just during the start.
+ * The same goes for {@link withWholeChains}.
  *
  * @param chains those of the VM's files on the shared storage
  * @param what for messages: `start VM "web1"`
