@@ -59,6 +59,9 @@ const TargetCheckSchema = z.object({
   copies: z.array(z.object({ path: z.string(), neededMiB: Count })).max(ITEMS_MAX).optional(),
   /** The parts of its hardware needs (model/definition/host_offer.ts). */
   parts: z.array(z.string().max(PART_MAX)).max(PARTS_MAX).readonly().optional(),
+  /** Hosts of 0.7.0 send it beside `parts`, which has all of it. */
+  devices: z.array(z.object({ kind: z.string().max(100), type: z.string().max(100) })).max(ITEMS_MAX)
+    .optional(),
   /**
    * What the target's libvirt must have by itself: secrets, network filters and storage pools.
    */
