@@ -31,7 +31,6 @@ export async function sharesOfHosts<Share>(
   api: Pick<RouteContext, "inventory" | "forwarder" | "hostUuid" | "peerOf">,
   vms: Iterable<VmEntry>,
   o: {
-    readonly capability?: string;
     readonly path: (host: string) => string;
     readonly own: () => Promise<Share>;
     readonly parse: (answer: unknown) => Share | undefined;
