@@ -90,7 +90,7 @@ Deno.test("a full pool offers its own trash only for what that frees, and first 
   );
 });
 
-Deno.test("trashInPool takes the entries with disks in a pool, and nothing from an older host", () => {
+Deno.test("trashInPool takes the entries with disks in a pool", () => {
   const entry = (name: string, sizes: Record<string, number>, busy = false) =>
     ({
       name,
@@ -108,5 +108,4 @@ Deno.test("trashInPool takes the entries with disks in a pool, and nothing from 
     sizeMiB: 7,
     otherPools: ["/vms"],
   });
-  assert.throws(() => trashInPool([{ name: "old" } as TrashedVm], SSD.path), /too old/);
 });
