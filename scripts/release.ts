@@ -2,7 +2,6 @@
 /** `deno task release --key FILE`: see release/options.ts, and lib/docs/internals/publishing.md. */
 import project from "../deno.json" with { type: "json" };
 import { errorMessage } from "../lib/model/error.ts";
-import { PREVIOUS_RELEASE } from "../tests/long/support/version_before.ts";
 import { chooseForm } from "./build/form.ts";
 import { buildArtifacts } from "./distribution/artifacts.ts";
 import { debianPackagesOf, hasProgram, installTools, RELEASE_TOOLS } from "./distribution/tools.ts";
@@ -10,9 +9,9 @@ import { readWorkTree } from "./git.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress as progress } from "./progress.ts";
 import { isMailbox, parseReleaseOptions, type ReleaseOptions, USAGE } from "./release/options.ts";
+import { reportPlatforms } from "./release/platform_report.ts";
 import { SigningKey } from "./release/signing_key.ts";
 import { addRelease, checkSite, type Site } from "./release/site.ts";
-import { reportOutdatedTests } from "./release/outdated_tests.ts";
 import { handingBack } from "./root.ts";
 
 async function release(options: ReleaseOptions): Promise<void> {
@@ -39,7 +38,6 @@ async function release(options: ReleaseOptions): Promise<void> {
 
   await using key = await SigningKey.open(options.key, options.passphraseFile);
   await progress.step("sign and index", () => addRelease(site, project.version, artifacts, key));
-  progress.note(`\n${await reportOutdatedTests(PREVIOUS_RELEASE)}\n`);
   if (form === "compiled" && Deno.env.has("DENORT_BIN")) {
     progress.note(
       "WARNING: the executable has the runtime in DENORT_BIN. Publish it only if that is Deno's own.",
@@ -50,6 +48,7 @@ async function release(options: ReleaseOptions): Promise<void> {
   }
   progress.note(`Released ${project.version} (${commit.slice(0, 9)}, ${form}) in ${site.directory}`);
   progress.note(`Signed with ${key.fingerprint}`);
+  progress.note(`\n${await reportPlatforms()}`);
 }
 
 /** Returns the commit that is released. Nobody could build the same packages from uncommitted files. */

@@ -4,13 +4,13 @@
  * the tests: each as root, all else as the user who calls. The last line is always `N passed, N failed`;
  * exits 1 unless all passed. See test/options.ts, and lib/docs/internals/testing.md.
  */
+import { randomInt } from "node:crypto";
 import { resolve } from "node:path";
 import { fileURLToPath } from "node:url";
-import { versionBefore } from "../tests/long/support/version_before.ts";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress } from "./progress.ts";
 import { handBack } from "./root.ts";
-import { currentRootName } from "./stack/root.ts";
+import { describeElapsed } from "./test/budgets.ts";
 import { Dependencies } from "./test/dependencies.ts";
 import { DURATIONS_FILE, readDurations, updateDurations } from "./test/durations.ts";
 import { Interruption } from "./test/interruption.ts";
@@ -18,17 +18,19 @@ import { describeTimes } from "./test/measured_times.ts";
 import { parseOptions, USAGE } from "./test/options.ts";
 import { closingLines } from "./test/outcome.ts";
 import { PassRecorder } from "./test/pass_recorder.ts";
-import { inputDigests, Passes } from "./test/passes.ts";
-import { planRun } from "./test/plan.ts";
+import { describePlan, planRun } from "./test/plan.ts";
 import { installFor } from "./test/prerequisites.ts";
 import { Recorder } from "./test/recorder.ts";
-import { denoCommand, narrowingVariable, settingsIn } from "./test/repeat.ts";
+import { denoCommand, narrowingVariable } from "./test/repeat.ts";
 import { runPlan } from "./test/run_plan.ts";
 import { inStartOrder } from "./test/schedule.ts";
-import { changedFiles, readSourceTree, testFiles } from "./test/source_tree.ts";
+import { changedFiles, readSourceTree } from "./test/source_tree.ts";
 
 /** Gets the measurements of a run without `--record`. */
 const MEASURED_DURATIONS = ".lab/durations.json";
+
+/** Walks derive further seeds by multiplying theirs, within 32 bits. */
+const SEED_LIMIT = 1_000_000;
 
 async function main(): Promise<number> {
   if (Deno.args.includes("--help") || Deno.args.includes("-h")) {
@@ -42,52 +44,39 @@ async function main(): Promise<number> {
     print(`Recorded ${measured.size} durations.\n`);
     return 0;
   }
-  if (options.seed !== undefined) Deno.env.set("VIRTX_TEST_SEED", options.seed);
-  if (options.quick) Deno.env.set("VIRTX_TEST_QUICK", "1");
-  if (options.release !== undefined && !options.list) {
-    const build = () => versionBefore(options.release);
-    Deno.env.set(
-      "VIRTX_TEST_EXECUTABLE",
-      await printedProgress.step(`Executable of ${options.release}`, build),
-    );
-  }
+  const seed = options.seed ?? (options.tier === "release" ? String(randomInt(2, SEED_LIMIT)) : undefined);
+  if (seed !== undefined) Deno.env.set("VIRTX_TEST_SEED", seed);
+  if (options.long) Deno.env.set("VIRTX_TEST_LONG", "1");
   const env = Deno.env.toObject();
+  const unusual = env.VIRTX_TEST_LONG === undefined ? narrowingVariable(env) : "--long";
+  if (options.record && unusual !== undefined) {
+    throw new Error(`--record cannot be combined with ${unusual}, which changes how long the tests take`);
+  }
 
   const tree = readSourceTree(ROOT);
   const dependencies = new Dependencies(tree);
   const durations = await readDurations();
-  const settings = [...settingsIn(env), env.VIRTX_TEST_SEED ?? ""];
-  const passes = await Passes.open(`${ROOT}/.lab/passes.txt`, inputDigests(tree, dependencies, settings));
-  const roots = new Map<string | undefined, string>();
-  for (const stack of options.stacks) roots.set(stack.name, await currentRootName(stack));
-  const { parts, notes } = planRun(options, {
-    files: testFiles(options.paths, tree),
-    durations,
-    dependencies,
-    changed: options.changed ? await changedFiles(ROOT) : [],
-    hasPassed: (test, stack) => passes.holds(test, roots.get(stack)),
-    cores: navigator.hardwareConcurrency,
-  });
+  const changed = options.changed ? await changedFiles(ROOT) : [];
+  const parts = planRun(options, { tree, durations, dependencies, changed });
   for (const { name, duration: { wall, cpu } } of options.list ? inStartOrder(parts) : []) {
     print(`${name.padEnd(52)} ${wall.toFixed(0).padStart(5)} s, CPU ${cpu.toFixed(0).padStart(5)} s\n`);
   }
-  print(`${notes.join("\n")}\n`);
+  print(`${describePlan(parts, durations, navigator.hardwareConcurrency)}\n`);
   if (options.list) return 0;
+  const seedNote = seed === undefined ? undefined : `To repeat the random choices: --seed ${seed}`;
+  if (seedNote !== undefined) print(`${seedNote}\n`);
 
   const onThisSystem = parts.filter(({ stack }) => stack === undefined);
   await installFor(onThisSystem.flatMap(({ files }) => files), dependencies, printedProgress);
   const invocation = { execPath: Deno.execPath(), version: Deno.version.deno, env };
   const surveys: string[] = [];
-  const isComparable = options.record || options.stacks.length === 0 && narrowingVariable(env) === undefined;
   const durationsPath = options.record ? fileURLToPath(DURATIONS_FILE) : `${ROOT}/${MEASURED_DURATIONS}`;
-  const recorder = isComparable ? new Recorder(durationsPath, durations, tree) : undefined;
+  const recorder = unusual === undefined ? new Recorder(durationsPath, durations, tree) : undefined;
   const passRecorder = await PassRecorder.start(ROOT, env);
   using interruption = new Interruption();
   const outcome = await runPlan(parts, {
     signal: interruption.signal,
     invocation,
-    passes,
-    roots,
     onNote: (note, { stack }) => stack !== undefined && surveys.push(note),
     recorder,
     passRecorder,
@@ -97,6 +86,8 @@ async function main(): Promise<number> {
     ...recorder?.measured.size ? [describeTimes(recorder.measured, durations)] : [],
     ...passRecorder.notes,
     ...surveys.length > 0 ? [surveys.join("\n")] : [],
+    ...seedNote === undefined ? [] : [seedNote],
+    describeElapsed(options.tier, performance.now() / 1000),
     ...options.tier === "default" ? [rest] : [],
   ];
   print(closingLines(outcome, advice));

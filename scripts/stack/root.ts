@@ -47,7 +47,7 @@ export function isOutdated(name: string, current: string): boolean {
 }
 
 /** The name of the root that a stack has now. */
-export async function currentRootName(stack: Stack): Promise<string> {
+async function currentRootName(stack: Stack): Promise<string> {
   const recipe = await Promise.all(
     (stack.isModular ? MODULAR_RECIPE : []).map((path) => Deno.readTextFile(`${ROOT}/scripts/${path}`)),
   );

@@ -13,6 +13,8 @@ export interface Stack {
   readonly losesWrites?: true;
   /** Whether its libvirt and QEMU are reshaped as RHEL and SUSE package them. */
   readonly isModular?: true;
+  /** Whether it runs all tests that depend on QEMU and libvirt, and not only the writing guests. */
+  readonly runsEngineTests?: true;
 }
 
 /** The stacks beside plain Debian 12, on which all other tests run. */
@@ -24,8 +26,8 @@ export const STACKS: readonly Stack[] = [
     backports: ["libvirt-daemon", "qemu-system-x86"],
     losesWrites: true,
   },
-  { name: "trixie", title: "Debian 13", suite: "trixie", backports: [] },
-  { name: "sid", title: "Debian unstable", suite: "sid", backports: [] },
+  { name: "trixie", title: "Debian 13", suite: "trixie", backports: [], runsEngineTests: true },
+  { name: "sid", title: "Debian unstable", suite: "sid", backports: [], runsEngineTests: true },
   {
     name: "modular",
     title: "Debian 13 in the shape of RHEL",

@@ -19,7 +19,7 @@ const SETTINGS = ["deno.json", "deno.lock"];
 /** Runs the README's commands on a copy of the project. */
 const FRESH_ROOT = "tests/fresh/support/fresh_root.ts";
 
-/** Says what each test depends on. `--changed` and `--resume` both ask it. */
+/** Says what each test depends on. */
 export class Dependencies {
   readonly #tree: SourceTree;
   readonly #references = new Map<string, readonly string[]>();

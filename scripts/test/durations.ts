@@ -14,7 +14,7 @@ export interface Duration {
   readonly estimated?: true;
 }
 
-/** The durations of test files by path, and of the steps (such as the build) by name. */
+/** The durations of test files by {@link entryName}, and of the steps (such as the build) by name. */
 export type Durations = ReadonlyMap<string, Duration>;
 
 /** A part's measured use of the machine. Without a cgroup, its CPU time is unknown. */
@@ -25,10 +25,22 @@ export interface Usage {
 
 export const DURATIONS_FILE: URL = new URL("durations.json", import.meta.url);
 
-/** The recorded duration, or a typical one for what is new. */
+/** A file has an entry for this machine's own system, and one for each stack on which it runs. */
+export function entryName(file: string, stack: string | undefined): string {
+  return stack === undefined ? file : `${stack}: ${file}`;
+}
+
+/** The test file of an entry. A step has none. */
+function fileOf(name: string): string | undefined {
+  return /^(?:\w+: )?(tests\/.*)/.exec(name)?.[1];
+}
+
+/** The recorded duration, or an estimate for what is new. */
 export function durationOf(name: string, durations: Durations): Duration {
   const recorded = durations.get(name);
   if (recorded !== undefined) return recorded;
+  const file = fileOf(name);
+  if (file !== undefined && file !== name) return { ...durationOf(file, durations), estimated: true };
   if (name.startsWith("tests/unit/")) return { wall: 2, cpu: 1.2, estimated: true };
   if (name.startsWith("tests/lab/")) return { wall: 45, cpu: 18, estimated: true };
   if (name.startsWith("tests/")) return { wall: 240, cpu: 100, estimated: true };
@@ -72,9 +84,10 @@ export async function readDurations(file: string | URL = DURATIONS_FILE): Promis
 /** Writes new durations to a file. It keeps its others, except for those of tests that no longer exist. */
 export async function updateDurations(path: string, changed: Durations, tree: SourceTree): Promise<void> {
   using directory = await Deno.open(dirname(path));
-  await directory.lock(true); // shards may run side by side
+  await directory.lock(true); // runners may run side by side
   const all = [...await unlessMissing(readDurations(path)) ?? [], ...changed];
-  await writeDurations(path, new Map(all.filter(([name]) => !name.startsWith("tests/") || tree.has(name))));
+  const exists = (file: string | undefined): boolean => file === undefined || tree.has(file);
+  await writeDurations(path, new Map(all.filter(([name]) => exists(fileOf(name)))));
 }
 
 /** Writes one line for each entry, so that a new recording is easy to review and to merge. */

@@ -7,7 +7,7 @@ const NOTABLE_SECONDS = 10;
 const LISTED_MAX = 10;
 
 /**
- * Compares the CPU times of a run with the recorded ones, on which the budgets and the shards rest.
+ * Compares the CPU times of a run with the recorded ones, on which the budgets rest.
  * @param measured the files and steps whose CPU time was measured
  */
 export function describeTimes(measured: Durations, recorded: Durations): string {

@@ -1,46 +1,43 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { parseArgs } from "node:util";
 import { type Stack, stackNamed, STACKS } from "../stack/stacks.ts";
-import { MODULAR_TESTS, STACK_TESTS } from "./stack_tests.ts";
-import type { Tier } from "./tiers.ts";
+import { stackTests } from "./stack_tests.ts";
+import { RELEASE_TESTS, type Tier } from "./tiers.ts";
 
 export const USAGE = `Usage: deno task test [PATH…] [OPTION…]
 
   PATH          a file or directory below tests/. By default the quick unit tests and the main labs
   rest          the other unit and lab tests, and fresh if CI is set
+  release       what a release needs beyond CI, on one build and with a new seed
   stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on four other Debians
   --stack NAME  only on this one: backports, trixie, sid or modular
   modular       the README's single host from the .rpm, on the stack of that name
-  --release C   the labs run the executable of the commit C, to show that a test finds an old defect
-  --quick       shortens the heavy long tests. The seed decides which of their cases run
+  --long        gives walks, matrices, fuzzers and the soak their long form
   --no-build    uses the executable that the previous run has built
   --changed     only the tests that depend on what differs from the branch main
-  --resume      only the tests that have not passed since what they depend on last changed
-  --shard i/n   only the i-th of n shards of about equal length
-  --seed N      makes other random choices than with the default seed, 1
+  --seed N      seeds the random choices. The default is 1, and a new seed for release
   --record      writes the measured durations to scripts/test/durations.json
   --adopt FILE  runs nothing, and records the durations in FILE, such as .lab/durations.json
   --list        shows what would run, and how long it would take
 `;
 
-/** The command line of `deno task test`. */
-export interface Options {
+/** Tests, and where they run. */
+export interface Selection {
   /** Files and directories, relative to the project. */
   readonly paths: readonly string[];
-  /** Narrows the paths down. */
+  /** Without one, they run on this machine's own system. */
+  readonly stack?: Stack;
+}
+
+/** The command line of `deno task test`. */
+export interface Options {
+  readonly selections: readonly Selection[];
   readonly tier: Tier | undefined;
-  /** The stacks on which the tests run. If there are none, they run on this machine's own system. */
-  readonly stacks: readonly Stack[];
-  /** The commit whose executable the labs run instead of the built one. */
-  readonly release: string | undefined;
-  readonly quick: boolean;
+  readonly long: boolean;
   /** False if dist/ is up to date. */
   readonly build: boolean;
   readonly seed: string | undefined;
-  /** Counted from 1. */
-  readonly shard: { readonly index: number; readonly count: number } | undefined;
   readonly changed: boolean;
-  readonly resume: boolean;
   readonly record: boolean;
   /** A file of measured durations that are to be recorded. */
   readonly adopt: string | undefined;
@@ -50,65 +47,49 @@ export interface Options {
 /** @throws Error if the arguments are wrong */
 export function parseOptions(args: readonly string[], { isCi }: { readonly isCi: boolean }): Options {
   const flag = { type: "boolean", default: false } as const;
-  const { values: { stack: stackNames = [], ...values }, positionals: words } = parseArgs({
+  const { values: { stack: stackNames = [], adopt, seed, ...flags }, positionals: words } = parseArgs({
     args: [...args],
     allowPositionals: true,
     allowNegative: true,
     options: {
       seed: { type: "string" },
-      shard: { type: "string" },
       stack: { type: "string", multiple: true },
-      release: { type: "string" },
       adopt: { type: "string" },
-      quick: flag,
+      long: flag,
       build: { type: "boolean", default: true },
       changed: flag,
-      resume: flag,
       record: flag,
       list: flag,
     },
   });
-  if (values.seed !== undefined && !/^\d+$/.test(values.seed)) throw new Error("--seed takes a number");
-  if (values.record && values.shard !== undefined) {
-    throw new Error("--record cannot be combined with --shard: new durations move files between the shards");
+  if (seed !== undefined && !/^\d+$/.test(seed)) throw new Error("--seed takes a number");
+  const common = { ...flags, adopt, seed };
+  const tier = words.find((word) => word === "rest" || word === "release");
+  if (tier !== undefined && (words.length > 1 || stackNames.length > 0)) {
+    throw new Error(`${tier} cannot be combined with paths or stacks`);
   }
-  if (values.record && values.quick) {
-    throw new Error("--record cannot be combined with --quick: the durations are those of full runs");
+  if (tier === "release") {
+    return { ...common, tier, selections: [{ paths: RELEASE_TESTS }, ...onStacks(STACKS, [])] };
   }
-  if (stackNames.length === 0 && words.some((word) => /^(\.\/)?(tests\/)?modular\b/.test(word))) {
+  // A shell completes the names of files with their directory.
+  const paths = words.filter((word) => word !== "stacks" && word !== tier)
+    .map((word) => `tests/${word.replace(/^(\.\/)?tests\/|\/+$/g, "")}`);
+  if (stackNames.length === 0 && paths.some((path) => /^tests\/modular\b/.test(path))) {
     stackNames.push("modular");
   }
-  const isOnStacks = words.includes("stacks") || stackNames.length > 0;
-  if (values.record && (isOnStacks || values.release !== undefined)) {
-    throw new Error("--record measures this version on this machine: leave out stacks and --release");
+  if (words.includes("stacks") || stackNames.length > 0) {
+    const stacks = stackNames.length > 0 ? [...new Set(stackNames)].map(stackNamed) : STACKS;
+    return { ...common, tier: undefined, selections: onStacks(stacks, paths) };
   }
-  if (isOnStacks && values.shard !== undefined) {
-    throw new Error("stacks cannot be combined with --shard: divide the work with --stack");
-  }
-  const given = words.filter((word) => word !== "stacks");
-  const positionals = isOnStacks && given.length === 0 ? [...STACK_TESTS, MODULAR_TESTS] : given;
-  const stacks = stackNames.length > 0 ? [...new Set(stackNames)].map(stackNamed) : STACKS;
-  const isRest = positionals.includes("rest");
-  if (isRest && positionals.length > 1) throw new Error("rest cannot be combined with paths");
-  const isDefault = positionals.length === 0 && !values.changed;
-  // A shell completes the names of files with their directory.
-  const named = positionals.map((path) => path.replace(/^(\.\/)?tests\/|\/+$/g, ""))
-    .flatMap((path) => path === "long" && !values.quick ? ["long", "fresh"] : [path]);
-  const paths = named.length > 0 && !isRest ? named : ["unit", "lab", ...isCi ? ["fresh"] : []];
+  if (paths.length > 0) return { ...common, tier: undefined, selections: [{ paths }] };
   return {
-    ...values,
-    paths: paths.map((path) => `tests/${path}`),
-    tier: isRest ? "rest" : isDefault ? "default" : undefined,
-    stacks: isOnStacks ? stacks : [],
-    release: values.release,
-    adopt: values.adopt,
-    seed: values.seed,
-    shard: values.shard === undefined ? undefined : parseShard(values.shard),
+    ...common,
+    tier: tier ?? (flags.changed ? undefined : "default"),
+    selections: [{ paths: ["tests/unit", "tests/lab", ...isCi ? ["tests/fresh"] : []] }],
   };
 }
 
-function parseShard(text: string): Options["shard"] {
-  const [index = 0, count = 0] = /^(\d+)\/(\d+)$/.exec(text)?.slice(1).map(Number) ?? [];
-  if (index < 1 || index > count) throw new Error("--shard takes i/n, with i from 1 to n, such as 2/6");
-  return { index, count };
+/** @param paths if there are none, each stack gets its usual tests */
+function onStacks(stacks: readonly Stack[], paths: readonly string[]): readonly Selection[] {
+  return stacks.map((stack) => ({ stack, paths: paths.length > 0 ? paths : stackTests(stack) }));
 }

@@ -42,7 +42,7 @@ const INSTALLING =
 
 /** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =
-  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|stock|zfs)\/.*|lab\/soak_test\.ts|(long\/crowd|platforms\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts))_test\.ts)$/;
+  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|zfs)\/.*|stock\/(?!upgrade_test).*|lab\/soak_test\.ts|(long\/crowd|platforms\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts))_test\.ts)$/;
 
 /** Directories of unit tests that are large, or that change or measure the process in which they run. */
 const APART =
@@ -64,7 +64,7 @@ export type Loads = (file: string, module: string) => boolean;
  * the machine's network: Chromium drops its connections whenever another lab adds an interface to it.
  */
 export function needsNoNetwork(file: string): boolean {
-  return /^tests\/((unit|lab|modular|soak)\/|long\/(.*\/)?(page|rbd)_)/.test(file);
+  return /^tests\/((unit|lab|modular|soak)\/|long\/(.*\/)?(abuse|fuzz|page|rbd)_)/.test(file);
 }
 
 /**

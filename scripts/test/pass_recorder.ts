@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import project from "../../deno.json" with { type: "json" };
 import { formBuiltFrom } from "../build/provenance.ts";
 import { readWorkTree, type WorkTree } from "../git.ts";
 import type { Outcome } from "./outcome.ts";
 import type { Part } from "./parts.ts";
-import { addPasses, isBeyondCi, PASS_TABLE } from "./pass_table.ts";
+import { addPasses, PASS_TABLE } from "./pass_table.ts";
 import { narrowingVariable } from "./repeat.ts";
+import { isPlatformTest } from "./tiers.ts";
 
-/** Enters passes in the table, if they prove something about a commit. */
+/** Enters the passes of platforms in the table, if they prove something about a commit. */
 export class PassRecorder {
   readonly #root: string;
   readonly #env: Readonly<Record<string, string>>;
@@ -31,24 +33,22 @@ export class PassRecorder {
 
   /** Takes the outcome of a part's first attempt. */
   async add({ files, stack }: Pick<Part, "files" | "stack">, outcome: Outcome): Promise<void> {
-    const listed = files.filter((file) => stack !== undefined || isBeyondCi(file));
+    const listed = stack === undefined ? files.filter(isPlatformTest) : [];
     if (listed.length === 0 || outcome.failed > 0 || outcome.passed === 0) return;
-    const tested = await this.#whatWasTested(stack);
+    const tested = await this.#whatWasTested();
     if (typeof tested === "string") {
       this.#notes.add(`Passes were not entered in ${PASS_TABLE}, because ${tested}.`);
       return;
     }
-    const run = stack ?? (this.#env.VIRTX_TEST_QUICK ? "quick" : "whole");
     const skipped = outcome.skipped?.length ?? 0;
-    await addPasses(`${this.#root}/${PASS_TABLE}`, listed.map((file) => ({ file, run, ...tested, skipped })));
+    const passes = listed.map((file) => ({ file, version: project.version, ...tested, skipped }));
+    await addPasses(`${this.#root}/${PASS_TABLE}`, passes);
     this.#notes.add(`Passes were entered in ${PASS_TABLE}. Commit it.`);
   }
 
   /** Returns a reason instead if that is not a commit. */
-  async #whatWasTested(
-    stack: string | undefined,
-  ): Promise<{ readonly commit: string; readonly form: string } | string> {
-    const narrowing = narrowingVariable(this.#env, { allowQuick: stack === undefined });
+  async #whatWasTested(): Promise<{ readonly commit: string; readonly form: string } | string> {
+    const narrowing = narrowingVariable(this.#env);
     if (narrowing !== undefined) return `${narrowing} changes what the tests do`;
     const now = await readWorkTree(this.#root);
     if (this.#atStart === undefined || now === undefined) return "this is not a git clone";

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The table of the commit on which each test that CI does not run has last passed. The runner writes it. */
+/** The table of the release and commit on which each test of a platform has last passed. The runner writes it. */
 import { unlessMissing } from "../../lib/posix/unless_missing.ts";
 import { writeAll } from "../../lib/std/bytes.ts";
 
@@ -7,8 +7,8 @@ export const PASS_TABLE = "scripts/test/last_passed.tsv";
 
 export interface LastPass {
   readonly file: string;
-  /** `whole`, `quick`, or the name of a stack. */
-  readonly run: string;
+  /** The release that the commit is, or leads to. */
+  readonly version: string;
   readonly commit: string;
   /** The form of the executable. */
   readonly form: string;
@@ -16,31 +16,27 @@ export interface LastPass {
   readonly skipped: number;
 }
 
-const HEADING = "file\trun\tcommit\tform\tskipped";
-
-/** Whether a file is in the table even if it does not run on a stack. CI runs the others for every commit. */
-export function isBeyondCi(file: string): boolean {
-  return !/^tests\/(unit|lab|fresh)\//.test(file);
-}
+const HEADING = "file\tversion\tcommit\tform\tskipped";
 
 export async function readPassTable(path: string): Promise<readonly LastPass[]> {
   const lines = (await unlessMissing(Deno.readTextFile(path)) ?? "").split("\n");
   return lines.filter((line) => line !== "" && line !== HEADING).map((line) => {
-    const [, file, run, commit, form, skipped] = /^(\S+)\t(\S+)\t([0-9a-f]{40,})\t(\S+)\t(\d+)$/.exec(line) ??
-      [];
-    if (!file || !run || !commit || !form) throw new Error(`${path} has a line that is no pass: ${line}`);
-    return { file, run, commit, form, skipped: Number(skipped) };
+    const [, file, version, commit, form, skipped] =
+      /^(\S+)\t(\S+)\t([0-9a-f]{40,})\t(\S+)\t(\d+)$/.exec(line) ??
+        [];
+    if (!file || !version || !commit || !form) throw new Error(`${path} has a line that is no pass: ${line}`);
+    return { file, version, commit, form, skipped: Number(skipped) };
   });
 }
 
-/** Replaces the rows of the same files and runs. Several runners may share the table. */
+/** Replaces the rows of the same files. Several runners may share the table. */
 export async function addPasses(path: string, passes: readonly LastPass[]): Promise<void> {
   using file = await Deno.open(path, { create: true, write: true });
   await file.lock(true);
   const all = [...await readPassTable(path), ...passes];
-  const latest = new Map(all.map((pass) => [`${pass.file}\t${pass.run}`, pass]));
-  const lines = [...latest].map(([key, { commit, form, skipped }]) =>
-    `${key}\t${commit}\t${form}\t${skipped}`
+  const latest = new Map(all.map((pass) => [pass.file, pass]));
+  const lines = [...latest.values()].map(({ file, version, commit, form, skipped }) =>
+    `${file}\t${version}\t${commit}\t${form}\t${skipped}`
   );
   const bytes = new TextEncoder().encode(`${[HEADING, ...lines.sort()].join("\n")}\n`);
   await writeAll(file, bytes);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type Durations, updateDurations, withUsage } from "./durations.ts";
+import { type Durations, entryName, updateDurations, withUsage } from "./durations.ts";
 import { resultsByFile } from "./junit.ts";
 import type { Part } from "./parts.ts";
 import type { PartRun } from "./run_part.ts";
@@ -25,14 +25,17 @@ export class Recorder {
   }
 
   async add(
-    part: Pick<Part, "name" | "files" | "command">,
+    part: Pick<Part, "name" | "files" | "command" | "stack">,
     { junit, usage }: Pick<PartRun, "junit" | "usage">,
   ): Promise<void> {
     // A check of a few files' types says nothing about the check of all, which has the same name.
     if (part.command?.some((word) => word.endsWith("_test.ts"))) return;
     const results = resultsByFile(junit);
-    const names = part.command ? [part.name] : part.files;
-    const testSeconds = new Map(names.map((name) => [name, results.get(name)?.seconds ?? 0]));
+    const testSeconds = new Map(
+      part.command
+        ? [[part.name, 0]]
+        : part.files.map((file) => [entryName(file, part.stack), results.get(file)?.seconds ?? 0]),
+    );
     if (usage.cpu !== undefined) this.#measured = withUsage(this.#measured, usage, testSeconds);
     const changed = new Map(
       [...withUsage(this.#recorded, usage, testSeconds)].filter(([name]) => testSeconds.has(name)),

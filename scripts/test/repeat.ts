@@ -12,7 +12,7 @@ export interface Invocation {
 const SETTING = /^(VIRTX_(TEST_(?!SEED$)|BUILD_|LAB_|PROTOTYPE$)|DENORT_BIN$)/;
 
 /** The settings in an environment, as a shell takes them. */
-export function settingsIn(env: Invocation["env"]): readonly string[] {
+function settingsIn(env: Invocation["env"]): readonly string[] {
   return Object.entries(env).filter(([name]) => SETTING.test(name))
     .map(([name, value]) => `${name}=${quoted(value)}`).sort();
 }
@@ -21,10 +21,8 @@ export function settingsIn(env: Invocation["env"]): readonly string[] {
 const NEUTRAL_SETTING = /^(VIRTX_TEST_(LONG|TOFU)|VIRTX_BUILD_FORM|VIRTX_PROTOTYPE|DENORT_BIN)$/;
 
 /** A variable that makes a run differ from the usual one, so that its passes and times do not count. */
-export function narrowingVariable(env: Invocation["env"], { allowQuick = false } = {}): string | undefined {
-  return Object.keys(env).find((name) =>
-    SETTING.test(name) && !NEUTRAL_SETTING.test(name) && !(allowQuick && name === "VIRTX_TEST_QUICK")
-  );
+export function narrowingVariable(env: Invocation["env"]): string | undefined {
+  return Object.keys(env).find((name) => SETTING.test(name) && !NEUTRAL_SETTING.test(name));
 }
 
 /** The command that runs Deno with these arguments and the same settings, ready to paste into a shell. */

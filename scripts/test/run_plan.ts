@@ -5,7 +5,6 @@ import { afterRetry, NOTHING_RUN, type Outcome, sum } from "./outcome.ts";
 import { Pace } from "./pace.ts";
 import type { Part } from "./parts.ts";
 import type { PassRecorder } from "./pass_recorder.ts";
-import type { Passes } from "./passes.ts";
 import { minutes } from "./plan.ts";
 import { runPool } from "./pool.ts";
 import type { Recorder } from "./recorder.ts";
@@ -18,9 +17,6 @@ const RETRIES_MAX = 3;
 
 export interface RunContext {
   readonly invocation: Invocation;
-  readonly passes: Passes;
-  /** The name of each stack's root. A pass counts only for the root in which it happened. */
-  readonly roots?: ReadonlyMap<string | undefined, string>;
   readonly recorder: Recorder | undefined;
   readonly passRecorder?: PassRecorder;
   /** Gets each note that a step has printed. */
@@ -73,12 +69,10 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const blocked = await runPool(parts, () => meter.sample(), async (part) => {
     const outcome = signal?.aborted ? NOTHING_RUN : await attempt(part);
     if (signal?.aborted) return false;
-    const hasPassed = outcome.failed === 0;
     await context.passRecorder?.add(part, outcome);
-    await context.passes.note(part.files, { hasPassed, root: context.roots?.get(part.stack) });
     const revised = pace.revise([...outcomes.keys()], (performance.now() - began) / 1000);
     if (revised !== undefined) print(`At this pace, the run takes ${minutes(revised)} in all.\n`);
-    return hasPassed;
+    return outcome.failed === 0;
   });
   signal?.throwIfAborted();
   const late = [...outcomes].filter(([, { onlyWaited }]) => onlyWaited);

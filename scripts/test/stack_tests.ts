@@ -2,23 +2,21 @@
 /** What `deno task test stacks` runs on each stack, and how a part gets there. */
 import { ROOT } from "../paths.ts";
 import type { Stack } from "../stack/stacks.ts";
-import { durationOf, type Durations } from "./durations.ts";
+import { durationOf, type Durations, entryName } from "./durations.ts";
 import type { Part } from "./parts.ts";
 
-/** The tests that depend the most on what QEMU and libvirt do. A unit test keeps them to about 15 minutes. */
-export const STACK_TESTS: readonly string[] = [
-  "lab/data_model",
+/** The guests whose every write is checked. Each stack runs them. */
+const GUEST_TESTS: readonly string[] = ["lab/writing_guest", "long/trimming_guest"];
+
+/** The other tests whose result depends on what QEMU and libvirt do. */
+const ENGINE_TESTS: readonly string[] = [
   "lab/disk_copies",
   "lab/domain_edit",
   "lab/domain_xml",
-  "lab/drain",
   "lab/features/adoption/running_guest",
   "lab/features/backups/backups",
-  "lab/features/cluster_test/single_host",
-  "lab/features/ha/ha",
   "lab/features/imports/live_import",
   "lab/features/replication/replication",
-  "lab/features/snapshot_jobs/snapshot_jobs",
   "lab/firmware_forms",
   "lab/freeze",
   "lab/hardware",
@@ -35,23 +33,25 @@ export const STACK_TESTS: readonly string[] = [
   "lab/snapshots",
   "lab/tls_migration",
   "lab/untested_qemu",
-  "lab/writing_guest",
-  "long/features/backups/live_restore",
-  "long/layered_disks",
-  "long/live_clone",
   "long/migration_blockers",
-  "long/trimming_guest",
-].map((name) => `tests/${name}_test.ts`);
+];
 
 /** The tests that only the modular stack can run. */
-export const MODULAR_TESTS = "tests/modular";
+const MODULAR_TESTS = "tests/modular";
 
-export function needsModularStack(file: string): boolean {
-  return file.startsWith(`${MODULAR_TESTS}/`);
+/** The files and directories that a stack runs before a release. */
+export function stackTests(stack: Stack): readonly string[] {
+  const names = [...GUEST_TESTS, ...stack.runsEngineTests ? ENGINE_TESTS : []];
+  return [...names.map((name) => `tests/${name}_test.ts`), ...stack.isModular ? [MODULAR_TESTS] : []];
+}
+
+/** The durations that these files have on a stack, by their paths. */
+export function durationsOn({ name }: Stack, files: readonly string[], durations: Durations): Durations {
+  return new Map(files.map((file) => [file, durationOf(entryName(file, name), durations)]));
 }
 
 export function runsOn(file: string, stack: Stack): boolean {
-  return stack.isModular === true || !needsModularStack(file);
+  return stack.isModular === true || !file.startsWith(`${MODULAR_TESTS}/`);
 }
 
 /** The step that builds a stack's root if it has to, and reports on its QEMU and libvirt. */
@@ -61,7 +61,7 @@ export function surveyStep({ name: stack }: Stack, durations: Durations): Part {
     name: surveyName(stack),
     files: [],
     command: ["run", "--allow-all", "scripts/stack.ts", stack, ...survey],
-    duration: durationOf("survey", durations),
+    duration: durationOf(surveyName(stack), durations),
     needs: [],
     isLab: false,
     stack,

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Splits the suite into what `task test` runs and what `task test rest` adds. CI runs both. */
+/** Says which tests belong to CI, to a release, and to the platforms. */
 import { STRUCTURAL_TESTS } from "./changed.ts";
 import { durationOf, type Durations } from "./durations.ts";
 
-export type Tier = "default" | "rest";
+/** CI runs `default`, which is the README's command, and then `rest`. */
+export type Tier = "default" | "rest" | "release";
 
 /** The main job, and one file for each feature. */
 export const DEFAULT_LAB_TESTS: readonly string[] = [
@@ -36,9 +37,28 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/tunnels/path",
 ].map((name) => `tests/lab/${name}_test.ts`);
 
+/** The walks of CI that a release takes again, with its new seed. */
+const RESEEDED: readonly string[] = ["campaign", "data_model", "migration_faults"].map((name) =>
+  `tests/lab/${name}_test.ts`
+);
+
+/** What a release runs on this machine's own system. stack_tests.ts has what it runs on the stacks. */
+export const RELEASE_TESTS: readonly string[] = [
+  "tests/long",
+  ...RESEEDED,
+  "tests/stock/upgrade_test.ts",
+  "tests/soak",
+];
+
+/** Whether a test gates neither a commit nor a release. */
+export function isPlatformTest(file: string): boolean {
+  return !/^tests\/(unit|lab|fresh|modular)\//.test(file) &&
+    !RELEASE_TESTS.some((path) => file === path || file.startsWith(`${path}/`));
+}
+
 const QUICK_UNIT_CPU_SECONDS = 3;
 
-export function tierOf(file: string, durations: Durations): Tier {
+export function ciTierOf(file: string, durations: Durations): Tier {
   const isQuick = file.startsWith("tests/unit/") && durationOf(file, durations).cpu <= QUICK_UNIT_CPU_SECONDS;
   return isQuick || STRUCTURAL_TESTS.includes(file) || DEFAULT_LAB_TESTS.includes(file) ? "default" : "rest";
 }

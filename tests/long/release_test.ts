@@ -37,10 +37,7 @@ Deno.test("two releases of one commit have the same files, except for their sign
     await cloneTo(work.at(name));
     const { code, stdout, stderr } = await taskRelease(work.at(name), args, prelude);
     assert.equal(code, 0, stdout + stderr);
-    assert.match(
-      stdout,
-      /^(All long tests and suites have|\d+ of \d+ tests beyond CI have not) passed since /m,
-    );
+    assert.match(stdout, /^The platforms have last passed on .*\n {2}arm64: /m);
   }
   const one = work.at(`one/dist/release/releases/${version}`);
   const other = work.at(`the-other/dist/release/releases/${version}`);

@@ -44,3 +44,23 @@ Deno.test("small directories of unit tests share a process", () => {
     ["tests/unit/others", files.slice(1), false],
   ]);
 });
+
+Deno.test("files that borrow labs share a process within their tier, and those without a network their own", () => {
+  const files = ["lab/a", "lab/b", "long/a", "long/b", "long/own", "long/page_a", "long/page_b"]
+    .map((name) => `tests/${name}_test.ts`);
+  const durations = new Map(files.map((file) => [file, { wall: 1, cpu: 1 }]));
+  const borrows = (file: string, module: string) => module.endsWith("/shared_lab.ts") && file !== files[4];
+  assert.deepEqual(
+    testParts(files, durations, borrows).map((part) => part.files),
+    [files.slice(0, 2), files.slice(2, 4), files.slice(4, 5), files.slice(5)],
+  );
+});
+
+Deno.test("a test that runs an earlier release waits for its build", () => {
+  const files = ["tests/lab/upgrade_test.ts", "tests/lab/version_gate_test.ts"];
+  const parts = testParts(files, new Map(), (_, module) => module.endsWith("/version_before.ts"));
+  assert.deepEqual(parts.map(({ needs }) => needs.slice(2)), [
+    ["previous release"],
+    ["previous release", "refused release"],
+  ]);
+});

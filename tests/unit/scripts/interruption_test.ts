@@ -20,8 +20,7 @@ function runner(dir: TempDir) {
   ];
   return `import { Interruption } from "${ROOT}/scripts/test/interruption.ts";
     import { runPlan } from "${ROOT}/scripts/test/run_plan.ts";
-    const passes = { note() {} };
-    await runPlan(${JSON.stringify(parts)}, { passes, signal: new Interruption().signal });`;
+    await runPlan(${JSON.stringify(parts)}, { signal: new Interruption().signal });`;
 }
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {

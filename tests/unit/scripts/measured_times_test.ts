@@ -2,7 +2,13 @@
 import assert from "node:assert/strict";
 import { must } from "../../../scripts/command.ts";
 import { ROOT } from "../../../scripts/paths.ts";
-import { type Durations, readDurations, updateDurations } from "../../../scripts/test/durations.ts";
+import {
+  durationOf,
+  type Durations,
+  readDurations,
+  updateDurations,
+  writeDurations,
+} from "../../../scripts/test/durations.ts";
 import { describeTimes } from "../../../scripts/test/measured_times.ts";
 import { Recorder } from "../../../scripts/test/recorder.ts";
 import { TempDir } from "../../support/temp_dir.ts";
@@ -48,8 +54,20 @@ Deno.test("the measurements of several runs add up, and replace the estimates wh
   });
 });
 
+Deno.test("a file has a duration of its own on each stack, for as long as it exists", async () => {
+  await using directory = await TempDir.create();
+  const recorded = cpuTimes({ "tests/a": 9, "sid: tests/gone": 9 });
+  await writeDurations(directory.at("recorded"), recorded);
+  const recorder = new Recorder(directory.at("recorded"), recorded, new Map([["tests/a", ""]]));
+  const part = { name: "sid: tests/a", files: ["tests/a"], stack: "sid" };
+  await recorder.add(part, { junit: "", usage: { wall: 3, cpu: 3 } });
+  const durations = await readDurations(directory.at("recorded"));
+  assert.deepEqual(durations, cpuTimes({ "tests/a": 9, "sid: tests/a": 3 }));
+  assert.deepEqual(durationOf("trixie: tests/a", durations), { wall: 9, cpu: 9, estimated: true });
+});
+
 Deno.test("task test --help prints the usage, and runs nothing", async () => {
   const output = await must([Deno.execPath(), "task", "--quiet", "test", "--help"], { cwd: ROOT });
-  assert.match(output, /^Usage: deno task test [^]*--resume/);
+  assert.match(output, /^Usage: deno task test [^]*--record/);
   assert.doesNotMatch(output, /passed, /);
 });

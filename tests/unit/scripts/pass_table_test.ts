@@ -1,15 +1,16 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import project from "../../../deno.json" with { type: "json" };
 import { withProvenance } from "../../../scripts/build/provenance.ts";
 import { git } from "../../../scripts/git.ts";
 import { ROOT } from "../../../scripts/paths.ts";
-import { commitsSince, outdatedTests } from "../../../scripts/release/outdated_tests.ts";
+import { platformLines } from "../../../scripts/release/platform_report.ts";
 import type { Outcome } from "../../../scripts/test/outcome.ts";
 import { PassRecorder } from "../../../scripts/test/pass_recorder.ts";
 import { addPasses, type LastPass, PASS_TABLE, readPassTable } from "../../../scripts/test/pass_table.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
-const FILE = "tests/long/some_test.ts";
+const FILE = "tests/kvm/some_test.ts";
 const PASSED: Outcome = { passed: 2, failed: 0, failures: [] };
 
 /** Changes a file and commits it. Returns the commit. */
@@ -40,20 +41,17 @@ async function build(clone: TempDir): Promise<void> {
   await withProvenance(clone.path, () => Promise.resolve("compiled"));
 }
 
-Deno.test("a pass is entered with its commit, form and kind of run, and replaces the one before", async () => {
+Deno.test("a platform's pass is entered with its release, commit and form, and replaces the one before", async () => {
   await using clone = await builtClone();
   await (await PassRecorder.start(clone.path, {})).add({ files: [FILE] }, PASSED);
   const head = await commit(clone, "README.md"); // the executable stays valid
   const whole = await PassRecorder.start(clone.path, { VIRTX_TEST_LONG: "1", VIRTX_TEST_SEED: "7" });
   await whole.add({ files: [FILE] }, { ...PASSED, skipped: ["one"] });
-  await whole.add({ files: ["tests/lab/in_ci_test.ts"] }, PASSED);
-  await whole.add({ files: ["tests/lab/in_ci_test.ts"], stack: "sid" }, PASSED);
-  await (await PassRecorder.start(clone.path, { VIRTX_TEST_QUICK: "1" })).add({ files: [FILE] }, PASSED);
-  const common = { commit: head, form: "compiled" };
+  const gating = ["tests/lab/a_test.ts", "tests/long/a_test.ts", "tests/stock/upgrade_test.ts"];
+  await whole.add({ files: gating }, PASSED);
+  await whole.add({ files: ["tests/kvm/other_test.ts"], stack: "sid" }, PASSED);
   assert.deepEqual(await readPassTable(clone.at(PASS_TABLE)), [
-    { file: "tests/lab/in_ci_test.ts", run: "sid", ...common, skipped: 0 },
-    { file: FILE, run: "quick", ...common, skipped: 0 },
-    { file: FILE, run: "whole", ...common, skipped: 1 },
+    { file: FILE, version: project.version, commit: head, form: "compiled", skipped: 1 },
   ]);
 });
 
@@ -93,7 +91,7 @@ Deno.test("the table keeps the passes of runners that write at once", async () =
   await using directory = await TempDir.create();
   const passes = ["a", "b", "c", "d"].map((file) => ({
     file,
-    run: "whole",
+    version: "0.7.0",
     commit: "0".repeat(40),
     form: "compiled",
     skipped: 0,
@@ -102,35 +100,15 @@ Deno.test("the table keeps the passes of runners that write at once", async () =
   assert.deepEqual(await readPassTable(directory.at("table")), passes);
 });
 
-Deno.test("outdatedTests names what has not passed whole since the previous release", async () => {
-  await using clone = await builtClone();
-  const older = await commit(clone, "main.ts");
-  const released = await commit(clone, "main.ts");
-  const newer = await commit(clone, "main.ts");
-  const pass = (file: string, run: string, commit: string): LastPass => ({
-    file,
-    run,
-    commit,
-    form: "compiled",
-    skipped: 0,
-  });
-  const passes = [
-    pass("new", "whole", newer),
-    pass("released", "whole", released),
-    pass("old", "whole", older),
-    pass("short", "whole", older),
-    pass("short", "quick", newer),
-  ];
-  const due = ["new", "released", "old", "short", "never"].map((file) => ({ file, run: "whole" }));
-  assert.deepEqual(
-    outdatedTests([...due, { file: "new", run: "sid" }], passes, await commitsSince(released, clone.path)),
-    [
-      `old: last on ${older.slice(0, 9)}`,
-      "short: only in its quick form",
-      "never: no pass on record",
-      "new on sid: no pass on record",
-    ],
-  );
+Deno.test("a release lists each platform in one line, with the releases on which it has last passed", () => {
+  const files = ["kvm/a", "kvm/b", "san/a", "stock/a", "stock/b"].map((name) => `tests/${name}_test.ts`);
+  const passes = files.filter((_, at) => [0, 1, 4].includes(at))
+    .map((file): LastPass => ({ file, version: "0.7.0", commit: "", form: "compiled", skipped: 0 }));
+  assert.deepEqual(platformLines(files, passes), [
+    "kvm: 0.7.0",
+    "san: no pass on record",
+    "stock: 0.7.0 (1 of 2 files), no pass on record (1 of 2 files)",
+  ]);
 });
 
 Deno.test("the project's table of passes can be read", async () => {

@@ -2,9 +2,7 @@
 import assert from "node:assert/strict";
 import { isOutdated, rootName } from "../../../scripts/stack/root.ts";
 import { stackNamed, surveyLines } from "../../../scripts/stack/stacks.ts";
-import { Passes } from "../../../scripts/test/passes.ts";
 import { testCommand } from "../../../scripts/test/repeat.ts";
-import { TempDir } from "../../support/temp_dir.ts";
 
 const backports = stackNamed("backports");
 const sid = stackNamed("sid");
@@ -34,18 +32,6 @@ Deno.test("the survey warns only if the QEMU that should lose writes has lost no
   assert.doesNotMatch(survey(backports, 9), /WARNING/);
   assert.match(survey(backports, 0), /^WARNING: backports no longer has the lost-write defect/m);
   assert.doesNotMatch(survey(sid, 0), /WARNING/);
-});
-
-Deno.test("a pass counts only for the root in which it happened", async () => {
-  await using directory = await TempDir.create();
-  const open = () => Passes.open(directory.at("passes.txt"), () => "inputs");
-  await (await open()).note(["a_test.ts"], { hasPassed: true, root: "1-sid" });
-  const passes = await open();
-  assert.deepEqual(["1-sid", "2-sid", undefined].map((root) => passes.holds("a_test.ts", root)), [
-    true,
-    false,
-    false,
-  ]);
 });
 
 Deno.test("the command that repeats a failure names its stack and its executable", () => {
