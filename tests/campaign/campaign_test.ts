@@ -4,10 +4,7 @@ import { SEED } from "../support/drawn_seed.ts";
 import { Campaign } from "./support/campaign.ts";
 
 const MINUTES = Number(Deno.env.get("VIRTX_TEST_CAMPAIGN_MINUTES") ?? 10);
-/**
- * The path of an executable of an earlier version, which one of the hosts gets. It must have the present
- * cluster protocol: earlier versions ignore the records of disks, so the campaign would report broken rules.
- */
+/** The path of the previous release's executable, which one of the hosts gets. */
 const EARLIER = Deno.env.get("VIRTX_TEST_EARLIER");
 
 Deno.test("whatever all hosts, other tools and failures do to the same VMs and disks, nothing is lost", async () => {

@@ -19,9 +19,7 @@ const PATH = "/dev/mapper/data";
 const MIB = 8;
 const PATIENCE_MS = 120_000;
 /** Where virtxd is killed. Before `wipe.begun` only the record of the disk is there, which expires. */
-const KILLS = Deno.env.has("VIRTX_TEST_LONG")
-  ? ["wipe.taken", "wipe.begun", "wipe.step:3", "wipe.wiped"]
-  : ["wipe.step:3"];
+const KILLS = ["wipe.taken", "wipe.begun", "wipe.step:3", "wipe.wiped"];
 
 Deno.test("a LUN is wiped only on request, and only while nobody has it", async (t) => {
   await using lun = await Lun.create(MIB, "naa.600140500000000000000000000000c3");

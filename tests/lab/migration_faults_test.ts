@@ -9,9 +9,10 @@ import { Lun } from "./support/lun.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 import { strike, type Victim, VICTIMS } from "./support/migration_faults.ts";
 import { HALTABLE, haltAt } from "./support/victim.ts";
+import { SEED } from "../support/drawn_seed.ts";
+import { IS_LONG, sampleOf } from "../support/walk_length.ts";
 
 /** Whether there is time for all cases. */
-const LONG = Deno.env.has("VIRTX_TEST_LONG");
 /** The time limit for recovery after all faults have ended, even on a busy machine. */
 const SETTLE_MS = 60_000;
 const LUN = "/dev/mapper/held";
@@ -114,7 +115,7 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
     const ms = passed();
     const at = await traveller.whereabouts(3);
     const runstate = await cluster.daemon(3).runstate(traveller.vm);
-    if (LONG) {
+    if (IS_LONG) {
       say(
         `      ${vm} ${momentOf({ when })}, ${victim}: in ${ms} ms ${enumName(Runstate, runstate)} on the ${
           at === from ? "source" : "target"
@@ -137,7 +138,8 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
     }
   };
 
-  for (const one of LONG ? allCases() : SHORT) {
+  // CI has the chosen cases, and any other seed draws as many.
+  for (const one of SEED === 1 && !IS_LONG ? SHORT : sampleOf(allCases(), SHORT.length)) {
     await step(`${one.vm} ${momentOf(one)}: ${one.victim}`, () => suffers(one));
   }
 });

@@ -11,7 +11,7 @@ import { walkLength } from "../support/walk_length.ts";
 const LARGEST_DISK_MIB = 4;
 const MOST_BOOTS = 6;
 /** With fewer than 2,000, chance may miss a status that the test expects. */
-const REQUESTS = walkLength("VIRTX_TEST_REQUESTS", 5_000, 2_000);
+const REQUESTS = walkLength("VIRTX_TEST_REQUESTS", { short: 2_000, long: 5_000 });
 
 /**
  * What a creation needs to succeed, which chance does not bring about: a disk that can be made, and no

@@ -20,8 +20,8 @@ Deno.test("dry runs of starts, creates and restores agree with libvirt on reduce
     fc.sample<T>(arbitrary, { seed: SEED, numRuns, plugins: [fc.unbiased()] });
   const tally = await compareWithLibvirt(
     await CliHost.set(cluster),
-    await draw(definitions, walkLength("VIRTX_TEST_VMS", 12, 8)),
-    [FIRST, ...await draw(reductions, walkLength("VIRTX_TEST_HOSTS", 5))],
+    await draw(definitions, Number(Deno.env.get("VIRTX_TEST_VMS") ?? 12)),
+    [FIRST, ...await draw(reductions, walkLength("VIRTX_TEST_HOSTS", { short: 1, long: 5 }))],
   );
   await t.step(`both verdicts were seen: ${JSON.stringify(tally)}`, () => {
     assert.ok(tally.started > 0 && tally.refused > 0 && tally.substituted > 0);

@@ -1,25 +1,28 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Ceph } from "../../scripts/lab/ceph.ts";
 import { type Kind, KINDS } from "../lab/support/matrix/kinds.ts";
-import { runColumn } from "../lab/support/matrix/run.ts";
+import { ALL_JOBS, type Column, runColumn } from "../lab/support/matrix/run.ts";
 import { labSite } from "../lab/support/matrix/site.ts";
 import { TwoSites } from "../lab/support/two_sites.ts";
+import { SEED } from "../support/drawn_seed.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
-/** lvm_matrix_test.ts has the column of LVM. */
-const COLUMNS = (Object.keys(KINDS) as Kind[]).filter((kind) => kind !== "LVM");
-const FILE_COLUMNS = COLUMNS.filter((kind) => kind !== "RBD");
-
-if (FILE_COLUMNS.length > 0) {
-  Deno.test("each job on each kind of VM with disk files", async (t) => {
-    await using sites = await TwoSites.up(3, { sanlock: true });
-    const site = await labSite(sites);
-    for (const kind of FILE_COLUMNS) await runColumn(t, site, kind);
-  });
+/** In the short form, each kind gets two jobs in one state. */
+function columnOf(kind: Kind): Column {
+  const seed = 100 * SEED + 2 * Object.keys(KINDS).indexOf(kind);
+  return { kind, jobs: sampleOf(ALL_JOBS, 2, seed), states: sampleOf([false, true], 1, seed + 1) };
 }
 
-if (COLUMNS.includes("RBD")) {
-  Deno.test("each job on a VM on Ceph", async (t) => {
-    await using sites = await TwoSites.up(3, { sanlock: true });
-    await runColumn(t, await labSite(sites, await Ceph.ofLab(sites.lab.lab.record)), "RBD");
-  });
-}
+/** tests/platforms/lvm_matrix_test.ts has the column of LVM. */
+const FILE_KINDS = (Object.keys(KINDS) as Kind[]).filter((kind) => kind !== "LVM" && kind !== "RBD");
+
+Deno.test("jobs on each kind of VM with disk files", async (t) => {
+  await using sites = await TwoSites.up(3, { sanlock: true });
+  const site = await labSite(sites);
+  for (const kind of FILE_KINDS) await runColumn(t, site, columnOf(kind));
+});
+
+Deno.test("jobs on a VM on Ceph", async (t) => {
+  await using sites = await TwoSites.up(3, { sanlock: true });
+  await runColumn(t, await labSite(sites, await Ceph.ofLab(sites.lab.lab.record)), columnOf("RBD"));
+});

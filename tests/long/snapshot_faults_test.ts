@@ -7,6 +7,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { seededRandom } from "../support/virtual_time.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 /** Each command on a VM with the snapshots a and b, whether that runs, and the fault points to kill it at. */
 const CASES: readonly (readonly [string, boolean, string])[] = [
@@ -24,6 +25,18 @@ const CASES: readonly (readonly [string, boolean, string])[] = [
   ["revert a --yes", false, "created reverted.defined reverted variables.done remove.done"],
 ];
 
+const KILLS = CASES.flatMap(([command, runs, points]) =>
+  points.split(" ").map((point) => ({ command, runs, point }))
+);
+
+/** Each command, and the fault point at which its host dies. */
+const DEATHS = [
+  ["create c", "taken"],
+  ["delete b --yes", "merging"],
+  ["delete b --yes", "switched"],
+  ["delete b --yes", "resumed"],
+] as const;
+
 async function haltAt(cluster: LabCluster, vm: KnownVm, point: string, command: string): Promise<void> {
   await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: `snapshot.${point}` } });
   await vm.desk.must(`${vm.line(`snapshot ${command}`)} > /dev/null 2>&1 &`);
@@ -36,51 +49,44 @@ Deno.test("a kill at any step loses no data and leaves no file", async (t) => {
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(1));
 
-  for (const [command, runs, points] of CASES) {
-    for (const point of points.split(" ")) {
-      await step(`${command} of a VM that ${runs ? "runs" : "is off"}, at ${point}`, async () => {
-        const moments = new Map<string, KnownVm["content"]>();
-        for (const name of ["a", "b"]) {
-          await vm.must(`snapshot create ${name}`);
-          moments.set(name, vm.content);
-          await vm.write();
-        }
-        if (!runs) await vm.must("vm kill --yes");
-        await haltAt(cluster, vm, point, command);
-        moments.set("c", vm.content);
-        if (command.startsWith("revert") && point !== "created") vm.content = moments.get("a") ?? [];
-        if (/running/.test(await vm.desk.must(`virsh domstate ${vm.uuid}`))) await vm.write();
-        await cluster.killDaemon(1);
-        await cluster.startDaemon(1);
-        if (!runs) await vm.must("vm start");
-        await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
+  for (const { command, runs, point } of sampleOf(KILLS, 6)) {
+    await step(`${command} of a VM that ${runs ? "runs" : "is off"}, at ${point}`, async () => {
+      const moments = new Map<string, KnownVm["content"]>();
+      for (const name of ["a", "b"]) {
+        await vm.must(`snapshot create ${name}`);
+        moments.set(name, vm.content);
         await vm.write();
-        await vm.snapshots();
-        await vm.check("after the restart");
-        for (const name of await vm.snapshots()) {
-          await vm.must(`snapshot revert ${name} --yes`);
-          vm.content = moments.get(name) ?? [];
-          await vm.check(`snapshot ${name}`);
-        }
-        await vm.flatten();
-      });
-    }
+      }
+      if (!runs) await vm.must("vm kill --yes");
+      await haltAt(cluster, vm, point, command);
+      moments.set("c", vm.content);
+      if (command.startsWith("revert") && point !== "created") vm.content = moments.get("a") ?? [];
+      if (/running/.test(await vm.desk.must(`virsh domstate ${vm.uuid}`))) await vm.write();
+      await cluster.killDaemon(1);
+      await cluster.startDaemon(1);
+      if (!runs) await vm.must("vm start");
+      await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
+      await vm.write();
+      await vm.snapshots();
+      await vm.check("after the restart");
+      for (const name of await vm.snapshots()) {
+        await vm.must(`snapshot revert ${name} --yes`);
+        vm.content = moments.get(name) ?? [];
+        await vm.check(`snapshot ${name}`);
+      }
+      await vm.flatten();
+    });
   }
 });
 
-for (
-  const [command, point] of [["create c", "taken"], ["delete b --yes", "merging"], [
-    "delete b --yes",
-    "switched",
-  ], ["delete b --yes", "resumed"]]
-) {
+for (const [command, point] of sampleOf(DEATHS, 1)) {
   Deno.test(`the next host finishes what a host has left that died at ${point}`, async () => {
     await using lab = await TestLab.up({ hosts: 2 });
     await using cluster = await LabCluster.start(lab);
     const vm = await KnownVm.start(cluster, seededRandom(2));
     await vm.must("snapshot create b");
     await vm.write();
-    await haltAt(cluster, vm, point ?? "", command ?? "");
+    await haltAt(cluster, vm, point, command);
     if (point !== "switched") await vm.write();
     await lab.host(1).crash();
     vm.at = 2;

@@ -16,9 +16,12 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { walkLength } from "../support/walk_length.ts";
 
-const STEPS = walkLength("VIRTX_TEST_STEPS", 500);
+const STEPS = walkLength("VIRTX_TEST_STEPS", { short: 25, long: 500 });
 /** A Linux guest takes far longer for each step. */
-const GUEST_STEPS = walkLength("VIRTX_TEST_GUEST_STEPS", 50);
+const GUEST_STEPS = walkLength("VIRTX_TEST_GUEST_STEPS", { short: 7, long: 50 });
+/** The first steps, so that even a short walk has each kind. */
+const OPENING = ["take", "migrate", "take", "revert", "delete", "clone"] as const;
+const GUEST_OPENING = OPENING.filter((kind) => kind !== "clone");
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 
 Deno.test("each revert gives the data of its moment, clones are independent, and no file is left", async () => {
@@ -68,7 +71,7 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
   };
 
   for (let n = 1; n <= STEPS; n++) {
-    const kind = pick<keyof typeof steps>([
+    const kind = OPENING[n - 1] ?? pick<keyof typeof steps>([
       ...moments.size < 8 ? ["take", "take", "take", "take"] as const : [],
       ...moments.size > 0 ? ["revert", "revert", "delete", "delete", "delete", "delete"] as const : [],
       ...["migrate", "clone"] as const,
@@ -104,7 +107,7 @@ Deno.test("a Linux guest finds exactly the steps on its disk that have led to it
   for (let n = 1; n <= GUEST_STEPS; n++) {
     await guest.run(`echo ${n}, | dd of=/dev/vdb seek=${n} conv=fsync`);
     written = [...written, n];
-    const kind = pick([
+    const kind = GUEST_OPENING[n - 1] ?? pick([
       ...moments.size < 6 ? ["take", "take", "take"] : [],
       ...moments.size > 0 ? ["revert", "revert", "delete", "delete"] : [],
       "migrate",

@@ -13,10 +13,17 @@ import { Lun } from "../lab/support/lun.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { Victim } from "../lab/support/victim.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
-import { sweep } from "./support/kill_sweep.ts";
+import { sweep, type SweptChange } from "./support/kill_sweep.ts";
+import { IS_LONG, sampleOf } from "../support/walk_length.ts";
 
 const CHAP = { user: "vms", password: "correct-horse-12" };
 const POOL = "/vms/ds/fast";
+/** The short form kills at every so many steps. */
+const SHORT_STRIDE = 8;
+
+function sweepSome(victim: Victim, change: SweptChange): Promise<void> {
+  return sweep(victim, change, IS_LONG ? 1 : SHORT_STRIDE);
+}
 
 /** A host with a target of two LUNs, which VMs may use. */
 async function scene(held: AsyncDisposableStack, sanlock = false) {
@@ -32,7 +39,7 @@ async function scene(held: AsyncDisposableStack, sanlock = false) {
   return { host, target, victim, setSecret };
 }
 
-for (const sanlock of [true, false]) {
+for (const sanlock of sampleOf([true, false], 1)) {
   const kind = sanlock ? "under leases" : "without leases";
   Deno.test(`${kind}, a VM with a file, a LUN and an iSCSI disk survives kill -9 at each step`, async (t) => {
     await using devices = new AsyncDisposableStack();
@@ -85,21 +92,21 @@ for (const sanlock of [true, false]) {
     };
     await created(victim.daemon);
 
-    await t.step("create", () => sweep(victim, { prepare: clear, act: create, state }));
+    await t.step("create", () => sweepSome(victim, { prepare: clear, act: create, state }));
     await t.step("update", () =>
-      sweep(victim, {
+      sweepSome(victim, {
         prepare: used,
         act: (daemon) => daemon.json("PUT", `/vms/${vm}`, { vmdef: vmdef(2), deletestorage: true }),
         state,
       }));
     await t.step("delete", () =>
-      sweep(victim, {
+      sweepSome(victim, {
         prepare: used,
         act: (daemon) => daemon.json("DELETE", `/vms/${vm}`, { deletestorage: true }),
         state,
       }));
     await t.step("start", () =>
-      sweep(victim, {
+      sweepSome(victim, {
         prepare: created,
         act: start,
         finish: async (daemon) => await isRunning() || await start(daemon),
@@ -133,9 +140,9 @@ Deno.test("a pool can be added and forgotten after kill -9 at each step of that"
     return { isListed: await isListed(daemon), files: stdout };
   };
 
-  await t.step("add", () => sweep(victim, { prepare: mountNew, act: add, finish: add, state }));
+  await t.step("add", () => sweepSome(victim, { prepare: mountNew, act: add, finish: add, state }));
   await t.step("forget", () =>
-    sweep(victim, {
+    sweepSome(victim, {
       async prepare(daemon) {
         await mountNew(daemon);
         await add(daemon);
@@ -170,14 +177,15 @@ Deno.test("a secret is changed completely or not at all, after kill -9 at each s
   };
 
   await t.step("the first one is set", () =>
-    sweep(victim, {
+    sweepSome(victim, {
       prepare: async (daemon) => (await secrets(daemon)).length > 0 && await remove(daemon),
       act: setRight,
       state,
     }));
   await t.step(
     "it is replaced",
-    () => sweep(victim, { prepare: (daemon) => setSecret(daemon, "a-wrong-password"), act: setRight, state }),
+    () =>
+      sweepSome(victim, { prepare: (daemon) => setSecret(daemon, "a-wrong-password"), act: setRight, state }),
   );
-  await t.step("it is deleted", () => sweep(victim, { prepare: setRight, act: remove, state }));
+  await t.step("it is deleted", () => sweepSome(victim, { prepare: setRight, act: remove, state }));
 });

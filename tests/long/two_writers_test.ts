@@ -24,7 +24,7 @@ import { disk } from "../support/vmdef_examples.ts";
 import { boot, createByVirsh, definitionOf, end, startWriter } from "./support/contested_disk.ts";
 import { walkLength } from "../support/walk_length.ts";
 
-const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", 200);
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 15, long: 200 });
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** A start is delayed by up to this, which is about as long as virtxd takes before it asks libvirt. */
 const SPREAD_MS = 200;

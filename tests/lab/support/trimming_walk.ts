@@ -4,7 +4,6 @@
  * the disk statistics 50 times a second. No QEMU may hang or crash, and no write may get lost.
  */
 import assert from "node:assert/strict";
-import { versionNumber } from "../../../lib/model/version_number.ts";
 import { dependentSteps } from "../../support/dependent_steps.ts";
 import type { CliHost } from "./cli_host.ts";
 import type { NumberingGuest } from "./numbering_guest.ts";
@@ -18,8 +17,6 @@ const MONITOR = `exec 3<> <(:)
 
 const GROWN_MIB = 1_200;
 const GROWN_SCSI_DISKS = 2;
-/** Before it, a request that is in flight while a SCSI disk grows clears the unit attention unseen. */
-const KEEPS_UNIT_ATTENTION_FROM = versionNumber("8.1.0");
 
 async function startMonitor({ host }: CliHost): Promise<void> {
   await host.startDaemon("monitor", ["/bin/bash", "-c", MONITOR]);
@@ -83,7 +80,6 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
     step(name, () => watching(guest, () => guest.checkCopy(copyName, () => one.must(`set -e; ${line}`))));
   const restore = (name: string) => `virtx backup restore restless --name ${name} --host virt1`;
   const { engines: [qemu] } = JSON.parse((await one.sh("virtxd doctor -o json")).stdout);
-  let unitAttentions = 0;
 
   await copy("a full backup", "full", `virtx vm backup restless; ${restore("full")}`);
   await job("a snapshot", "virtx snapshot create restless lower");
@@ -112,18 +108,20 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
     }
     await step("no request has failed so far", async () => assert.equal((await countersOf(guest)).failed, 0));
     const growth = BUSES.map((_, at) => `--disk ${LOCAL_POOL}/restless-${at}.qcow2,size=${GROWN_MIB}MiB`);
-    await job("growth", `virtx vm update restless ${growth.slice(0, 3).join(" ")}`);
+    await job("growth on virtio-blk", `virtx vm update restless ${growth[0]}`);
+    // In a QEMU before 8.1, a request that is in flight while a SCSI disk grows clears the unit attention.
+    await job(
+      "growth on SCSI",
+      `virtx vm pause restless; virtx vm update restless ${
+        growth.slice(1, 3).join(" ")
+      }; virtx vm resume restless`,
+    );
     await step("the disks have grown, and a SCSI disk rejects one request to announce that", async () => {
       for (const target of guest.targets.slice(0, 3)) {
         const sizes = await guest.desk.must(`virsh domblkinfo ${guest.uuid} ${target}`);
         assert.match(sizes, new RegExp(`^Capacity: +${GROWN_MIB * 2 ** 20}$`, "m"));
       }
-      unitAttentions = (await countersOf(guest)).failed;
-      const least = versionNumber(qemu.version) >= KEEPS_UNIT_ATTENTION_FROM ? GROWN_SCSI_DISKS : 0;
-      assert.ok(
-        least <= unitAttentions && unitAttentions <= GROWN_SCSI_DISKS,
-        `${unitAttentions} have failed`,
-      );
+      assert.equal((await countersOf(guest)).failed, GROWN_SCSI_DISKS);
     });
     await job(
       "a migration with the disks",
@@ -134,6 +132,6 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
 
   await step("the guest has trimmed on every bus on which this QEMU can bear it", async () => {
     const trimmed = qemu.defects.includes("qemu_ata_trim_deadlock") ? 3 : 5;
-    assert.deepEqual(await countersOf(guest), { trimmed, failed: unitAttentions });
+    assert.deepEqual(await countersOf(guest), { trimmed, failed: isShort ? 0 : GROWN_SCSI_DISKS });
   });
 }

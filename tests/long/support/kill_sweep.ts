@@ -5,6 +5,7 @@ import { until } from "../../../scripts/lab/until.ts";
 import { print } from "../../../scripts/progress.ts";
 import type { LabDaemon } from "../../lab/support/lab_daemon.ts";
 import type { Victim } from "../../lab/support/victim.ts";
+import { SEED } from "../../support/drawn_seed.ts";
 
 /** How long a daemon that is ready may still take to tidy up. */
 const SETTLE_MS = 60_000;
@@ -27,8 +28,9 @@ export interface SweptChange {
  * too. After each restart the state has to be that before the change, or that after an undisturbed one.
  * Points are counted, and work in the background passes some as well. So on a busy machine a run may hit one
  * point twice and miss another; it prints those that it has hit.
+ * @param stride kills only at every so many points, from one that the seed chooses
  */
-export async function sweep(victim: Victim, change: SweptChange): Promise<void> {
+export async function sweep(victim: Victim, change: SweptChange, stride: number = 1): Promise<void> {
   await change.prepare(victim.daemon);
   const before = await change.state(victim.daemon);
   await change.act(victim.daemon);
@@ -36,9 +38,10 @@ export async function sweep(victim: Victim, change: SweptChange): Promise<void> 
   assert.notDeepEqual(after, before);
 
   const course: string[] = [];
+  let step = 1 + SEED % stride;
   for (let isDone = true;;) {
     if (isDone) await change.prepare(victim.daemon);
-    const point = await victim.killAtStep(course.length + 1, change.act);
+    const point = await victim.killAtStep(step, change.act);
     await victim.start();
     if (point !== undefined) await change.finish?.(victim.daemon);
     const allowed = point === undefined || change.finish ? [after] : [after, before];
@@ -50,8 +53,11 @@ export async function sweep(victim: Victim, change: SweptChange): Promise<void> 
     isDone = after === await until("the state before or after the change", settled, SETTLE_MS, 1_000).catch(
       (error) => assert.fail(`${error}\n${JSON.stringify({ course, point, found, before, after }, null, 1)}`),
     );
-    if (point === undefined) break;
-    course.push(isDone ? point : `(${point})`);
+    if (point !== undefined) {
+      course.push(isDone ? point : `(${point})`);
+      step += stride;
+    } else if (course.length > 0 || step === 1) break;
+    else step = 1; // the change has fewer points than the stride
   }
   assert.ok(course.length > 0, "the change has no fault point");
   print(`Killed at ${course.length} steps; those in brackets were undone: ${course.join(" ")}\n`);

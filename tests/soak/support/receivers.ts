@@ -20,7 +20,7 @@ export interface Notice {
   readonly arrived: number;
 }
 
-/** An item of a webhook's body. Up to 0.6.0, it has no causes. */
+/** An item of a webhook's body. */
 interface Posted {
   readonly type: "problem" | "resolved" | "event";
   readonly problem: ClusterProblem;

@@ -16,19 +16,17 @@ export interface Schedulers {
 export interface Daemon {
   readonly host: Host;
   readonly schedulers: Schedulers;
-  /** Has a pass run at the next multiple of `beatMs`. */
-  wake(kind: DutyKind, beatMs?: number): void;
+  /** Has a pass run at the scheduler's next beat. */
+  wake(kind: DutyKind): void;
 }
 
-export const VIOLATIONS = [
-  "a collision counts as a failure",
-  "work starves",
-  "a busy VM holds up its job",
-  "work is late without a problem",
-  "a full pool stays full",
-  "a rebalancing interrupts a backup",
-] as const;
-export type Violation = typeof VIOLATIONS[number];
+export type Violation =
+  | "a collision counts as a failure"
+  | "work starves"
+  | "a busy VM holds up its job"
+  | "work is late without a problem"
+  | "a full pool stays full"
+  | "a rebalancing interrupts a backup";
 
 /** How often work that is due is checked, and its scheduler run. */
 const WATCH_MS = 20 * MINUTE;

@@ -7,7 +7,7 @@ import { type ErrorCode, VirtxError } from "../../../lib/model/error.ts";
 import type { SnapshotMaker } from "../../../lib/model/storage/snapshot.ts";
 import { sleep } from "../../../lib/std/timers.ts";
 import { VmQueue } from "../../../lib/vm/queue/queue.ts";
-import type { Origin, WorkKind } from "../../../lib/vm/queue/rules.ts";
+import type { WorkKind } from "../../../lib/vm/queue/rules.ts";
 import type { RunningWork } from "../../../lib/vm/queue/entry.ts";
 import type { VirtualTime } from "../virtual_time.ts";
 import type { Audit } from "./audit.ts";
@@ -53,8 +53,7 @@ export class Host {
   /** What ends each wait of the engines. One listener for each on `closing` would be slow. */
   readonly #waits = new Set<(error: unknown) => void>();
 
-  /** @param origin with which scheduled work enters the queue */
-  constructor(readonly index: number, readonly world: World, readonly origin: Origin) {
+  constructor(readonly index: number, readonly world: World) {
     const { time, clock, audit } = world;
     this.queue = new VmQueue({ timers: time });
     this.closing = this.#stop.signal;
@@ -97,7 +96,7 @@ export class Host {
   }
 
   queued<T>(vm: Vm, kind: WorkKind, task: (running: RunningWork) => Promise<T>): Promise<T> {
-    return this.queue.run(vm.uuid, { kind, origin: this.origin, deadlineMs: 5 * MINUTE }, (running) => {
+    return this.queue.run(vm.uuid, { kind, origin: "schedule", deadlineMs: 5 * MINUTE }, (running) => {
       this.vm(vm.uuid);
       return task(running);
     });
@@ -228,7 +227,7 @@ export class Host {
     using staging = await this.queued(vm, "capture", () => {
       const isLarge = random() < 0.2;
       return Promise.resolve(
-        isLarge ? this.queue.hold(uuid, { kind: "staging", origin: this.origin }) : undefined,
+        isLarge ? this.queue.hold(uuid, { kind: "staging", origin: "schedule" }) : undefined,
       );
     });
     const taken = clock();

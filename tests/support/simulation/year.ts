@@ -9,21 +9,16 @@ import { currentRequester } from "../../../lib/vm/queue/requester.ts";
 import { COPIES, type Origin } from "../../../lib/vm/queue/rules.ts";
 import { replaced } from "../cli_in_process.ts";
 import { seededRandom, VirtualTime } from "../virtual_time.ts";
-import { Audit, type Daemon, type Schedulers } from "./audit.ts";
+import { Audit, type Daemon } from "./audit.ts";
 import { Host, type World } from "./host.ts";
+import { realSchedulers } from "./real_schedulers.ts";
 import { DAY, type DutyKind, dutyOf, HOSTS, HOUR, MINUTE, newVms, SECOND, START, type Vm } from "./site.ts";
 
 const BEAT_MS = 15 * SECOND;
 const PASSES: readonly DutyKind[] = ["backup", "verification", "drill", "snapshot", "cycle"];
 
-export interface Rules {
-  readonly schedulers: (host: Host, wake: Daemon["wake"]) => Schedulers;
-  /** With which scheduled work enters the queue. */
-  readonly origin: Origin;
-}
-
-export async function simulate(rules: Rules, days: number, seed: number): Promise<Audit> {
-  const year = new Year(rules, seed);
+export async function simulate(days: number, seed: number): Promise<Audit> {
+  const year = new Year(seed);
   const { time } = year.world;
   using _now = replaced(performance, "now", () => time.now());
   using _random = replaced(Math, "random", year.world.random);
@@ -45,7 +40,7 @@ class Year {
   readonly #vms: readonly Vm[];
   readonly #daemons: (Daemon | undefined)[] = [];
 
-  constructor(private readonly rules: Rules, seed: number) {
+  constructor(seed: number) {
     // A tick that is asked for in a microtask comes after all of them.
     const time = new VirtualTime(() => new Promise((resolve) => queueMicrotask(() => nextTick(resolve))));
     const clock = (): number => START + time.now();
@@ -89,16 +84,16 @@ class Year {
 
   #start(index: number): void {
     const { time, clock } = this.world;
-    const host = new Host(index, this.world, this.rules.origin);
+    const host = new Host(index, this.world);
     const planned = new Map<DutyKind, number>();
-    const wake: Daemon["wake"] = (kind, beatMs = BEAT_MS) => {
-      const waitMs = beatMs - time.now() % beatMs;
+    const wake: Daemon["wake"] = (kind) => {
+      const waitMs = BEAT_MS - time.now() % BEAT_MS;
       const at = time.now() + waitMs;
       if (planned.get(kind) === at) return;
       planned.set(kind, at);
       time.after(waitMs, () => host.closing.aborted || schedulers.pass(kind));
     };
-    const schedulers = this.rules.schedulers(host, wake);
+    const schedulers = realSchedulers(host, wake);
     this.#daemons[index] = { host, schedulers, wake };
     this.#assign(index);
     for (const vm of host.vms) vm.arrived = clock();

@@ -117,9 +117,8 @@ export async function backUp(world: World, vm: ModelVm): Promise<ModelBackup> {
   const paths = await world.paths(vm);
   const isPartial = paths.length > 1 && !hasLastingDisk(vm) && world.chance(0.2);
   const count = paths.length - Number(isPartial);
-  const incremental = world.course.isEarlierRelease ? "" : " --incremental"; // new in 0.7.0
   await world.runWorkflow(
-    `vm backup ${vm.name}${incremental}${isPartial ? ` --exclude ${paths.at(-1)}` : ""}`,
+    `vm backup ${vm.name} --incremental${isPartial ? ` --exclude ${paths.at(-1)}` : ""}`,
   );
   const isKnown = (name: string) =>
     world.model.backups.some((one) => one.vm === vm.uuid && one.name === name);

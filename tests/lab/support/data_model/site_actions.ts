@@ -16,7 +16,7 @@ const layoutOf = (disks: readonly ModelDisk[]) => disks.map(({ key, sizeMiB }) =
 /** The export that a returning VM must have, unless its name or disks were changed, or their paths taken. */
 async function promisedExport(home: World, vm: ModelVm): Promise<string | undefined> {
   const left = home.model.away.get(vm.uuid);
-  if (!left || home.course.checksOnlyData || left.name !== vm.name) return;
+  if (!left || left.name !== vm.name) return;
   if (layoutOf(left.disks) !== layoutOf(vm.disks)) return;
   const inUse = [...home.model.keptFiles.keys()];
   for (const other of home.model.vms) inUse.push(...await home.paths(other));

@@ -56,28 +56,31 @@ const REMOTE = "remote ";
 
 export type ActionName = keyof typeof ACTIONS | `${typeof REMOTE}${typeof REMOTE_ACTIONS[number]}`;
 
+/** The actions that only a walk with a remote has. */
+export const REPLICATION_ACTIONS = [
+  ...Object.keys({ ...REPLICA_ACTIONS, ...SITE_ACTIONS }),
+  ...REMOTE_ACTIONS.map((name) => REMOTE + name),
+] as readonly ActionName[];
+
 const PROGRESS_STEPS = 50;
 const REPORTED_COMMANDS = 40;
 const REPORTED_LOG_LENGTH = 2_000;
 
 export interface WalkOptions {
   readonly seed: number;
-  /** It takes up to three times as many while an action has had no turn. */
   readonly steps: number;
+  /** How far it goes on while an action has had no turn. By default, three times its steps. */
+  readonly stepsMax?: number;
   /** All by default. */
   readonly actions?: readonly ActionName[];
   /** The actions of the first steps, in order. They need not be among `actions`. */
   readonly opening?: readonly ActionName[];
-  /** Ignores exports and the trash, so that an older version gets as far as its wrong data. */
-  readonly checksOnlyData?: boolean;
   /** Lets any action start UEFI VMs. Otherwise they boot only when they are created and finally recovered. */
   readonly startsUefiOften?: boolean;
   /** The share of workflows whose client is killed half-way. */
   readonly killRate: number;
   /** Adds a second cluster, and the actions of replication. */
   readonly hasRemote?: boolean;
-  /** A release before 0.7.0, instead of the built version. It gets no dry runs and no `--incremental`. */
-  readonly executable?: string;
 }
 
 export interface WalkResult {
@@ -87,35 +90,27 @@ export interface WalkResult {
 
 /** @throws with the seed, the step and the last commands, if the host departs from the model */
 export async function walk(options: WalkOptions): Promise<WalkResult> {
-  const { seed, steps, killRate, executable } = options;
+  const { seed, steps, stepsMax = 3 * steps, killRate, startsUefiOften = false, opening = [] } = options;
   await using held = new AsyncDisposableStack();
-  const sites = options.hasRemote
-    ? held.use(await TwoSites.up(2, executable ? { executable } : {}))
-    : undefined;
-  const cluster = sites?.hosts ??
-    held.use(
-      await LabCluster.start(held.use(await TestLab.up({ hosts: 1 })), executable ? { executable } : {}),
-    );
-  const { checksOnlyData = false, startsUefiOften = false, opening = [] } = options;
+  const sites = options.hasRemote ? held.use(await TwoSites.up(2)) : undefined;
+  const cluster = sites?.hosts ?? held.use(await LabCluster.start(held.use(await TestLab.up({ hosts: 1 }))));
   const course: Course = {
     random: seededRandom(seed),
     killRate,
-    checksOnlyData,
     startsUefiOften,
-    isEarlierRelease: executable !== undefined,
-    dryRuns: executable ? undefined : held.use(await DryRunProxy.start(cluster)),
+    dryRuns: held.use(await DryRunProxy.start(cluster)),
     sites,
     history: [],
     worlds: [],
   };
   const world = new World(await CliHost.set(cluster), 1, course);
   course.worlds.push(world, ...sites ? [new World(sites.desk(2), 2, course)] : []);
-  const atBothSites = [...Object.keys(TWO_SITE_ACTIONS), ...REMOTE_ACTIONS.map((name) => REMOTE + name)];
+  const atBothSites = [...Object.keys(COMMON_ACTIONS), ...REPLICATION_ACTIONS];
   const names = options.actions ?? (sites ? atBothSites : Object.keys(LOCAL_ACTIONS)) as ActionName[];
   const counts = new Map(names.map((name) => [name, 0]));
   let position = "";
   try {
-    const goesOn = (step: number) => step <= steps || step <= 3 * steps && [...counts.values()].includes(0);
+    const goesOn = (step: number) => step <= steps || step <= stepsMax && [...counts.values()].includes(0);
     for (let step = 1; goesOn(step); step++) {
       const name = opening[step - 1] ?? nextAction(world, counts);
       position = `step ${step}, ${name}`;
@@ -129,7 +124,7 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
     await syncAll(world);
     if (sites) await recoverCopies(world.remote);
     await recoverEverything(world);
-    assert.notEqual(course.dryRuns?.compared, 0, "no change was compared with its dry run");
+    assert.notEqual(course.dryRuns.compared, 0, "no change was compared with its dry run");
   } catch (error) {
     const commands = world.history.slice(-REPORTED_COMMANDS).join("\n");
     const logs = course.worlds.map(({ daemon }) => daemon.process.output.slice(-REPORTED_LOG_LENGTH)).join(

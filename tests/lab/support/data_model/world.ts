@@ -32,13 +32,10 @@ export interface Course {
   readonly random: () => number;
   /** The share of workflows whose client is killed half-way. */
   readonly killRate: number;
-  readonly checksOnlyData: boolean;
   readonly startsUefiOften: boolean;
-  readonly isEarlierRelease: boolean;
   /** The commands so far, for the report of a failure. */
   readonly history: string[];
-  /** Undefined in the walk of an older version, whose dry runs differ. */
-  readonly dryRuns: DryRunProxy | undefined;
+  readonly dryRuns: DryRunProxy;
   readonly sites: TwoSites | undefined;
   readonly worlds: World[];
 }
@@ -212,8 +209,7 @@ export class World {
   }
 
   async verify(): Promise<void> {
-    await this.course.dryRuns?.verify();
-    const ignored = this.course.checksOnlyData ? { trash: [] } : {};
-    assert.deepEqual({ ...await this.observe(), ...ignored }, { ...this.model.summary(), ...ignored });
+    await this.course.dryRuns.verify();
+    assert.deepEqual(await this.observe(), this.model.summary());
   }
 }

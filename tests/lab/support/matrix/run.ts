@@ -27,10 +27,21 @@ export async function revertAll(vm: Subject): Promise<void> {
   for (const name of vm.snapshots.keys()) await vm.revert(name);
 }
 
-/** Runs all jobs on a kind of VM. VIRTX_TEST_CELLS is a pattern that selects cells by their names. */
-export async function runColumn(t: Deno.TestContext, site: Site, kind: Kind, jobs = ALL_JOBS): Promise<void> {
+/** The jobs that a kind of VM gets, and whether it runs meanwhile. */
+export interface Column {
+  readonly kind: Kind;
+  readonly jobs: readonly Job[];
+  readonly states: readonly boolean[];
+}
+
+/** VIRTX_TEST_CELLS is a pattern that selects cells by their names. */
+export async function runColumn(
+  t: Deno.TestContext,
+  site: Site,
+  { kind, jobs, states }: Column,
+): Promise<void> {
   const selected = new RegExp(Deno.env.get("VIRTX_TEST_CELLS") ?? "");
-  for (const isRunning of [false, true]) {
+  for (const isRunning of states) {
     let vm: Subject | undefined;
     for (const job of jobs) {
       const name = `${kind}, ${isRunning ? "running" : "stopped"}: ${job}`;

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The steps of the walk over rights. Each changes the cluster and the model alike. */
 import assert from "node:assert/strict";
-import { orFailure, VirtxError } from "../../../../lib/model/error.ts";
 import { enrolledAccount } from "../accounts.ts";
 import {
   type Credential,
@@ -216,9 +215,7 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     const holder = pickHolder(world, live(world).filter(({ kind }) => kind === "user"));
     if (holder === undefined) return undefined;
     const verb = holder.isDisabled ? "enable" : "disable";
-    const answer = await orFailure(world.scene.asRoot("POST", `/users/${holder.name}/${verb}`));
-    if (answer instanceof VirtxError && answer.code === "not_found") return undefined; // 0.6.0
-    assert.ifError(answer instanceof VirtxError ? answer : undefined);
+    await world.scene.asRoot("POST", `/users/${holder.name}/${verb}`);
     holder.isDisabled = !holder.isDisabled;
     return `${verb} ${holder.name}`;
   },

@@ -40,12 +40,11 @@ export class RightsScene implements AsyncDisposable {
     private readonly held: AsyncDisposableStack,
   ) {}
 
-  static async up(executable: string | undefined): Promise<RightsScene> {
+  static async up(): Promise<RightsScene> {
     await using held = new AsyncDisposableStack();
     let storage: FuseStorage | undefined;
     const sites = held.use(
       await TwoSites.up(3, {
-        ...executable && { executable },
         beforeStart: async (host) => {
           if (host.name === `virt${FRAGILE_HOST}`) storage = await FuseStorage.mount(host);
         },

@@ -32,12 +32,11 @@ export interface WalkOptions {
   readonly seed: number;
   /** How many random ones follow the opening. */
   readonly steps: number;
-  readonly executable?: string;
 }
 
 /** Returns the first difference of each kind. */
-export async function walkOverRights({ seed, steps, executable }: WalkOptions): Promise<Map<Fault, string>> {
-  await using scene = await RightsScene.up(executable);
+export async function walkOverRights({ seed, steps }: WalkOptions): Promise<Map<Fault, string>> {
+  await using scene = await RightsScene.up();
   await scene.createTeamsAndVms();
   const random = seededRandom(seed);
   let numbers = 0;

@@ -16,7 +16,7 @@ import { cutOff } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { walkLength } from "../../../support/walk_length.ts";
 
-const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", 20);
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 3, long: 20 });
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 const HOSTS = [1, 2, 3];
 const HEAD_START_MS = 2_000;

@@ -21,7 +21,7 @@ import { fenceLogin, mountCephFs } from "../../../long/support/cephfs.ts";
 import { type CheckedVm, OFFSET, RbdChecker } from "../../../long/support/rbd_checker.ts";
 import { walkLength } from "../../../support/walk_length.ts";
 
-const FAULTS = walkLength("VIRTX_TEST_FAULTS", 21, 3),
+const FAULTS = walkLength("VIRTX_TEST_FAULTS", { short: 3, long: 21 }),
   VMS = Number(Deno.env.get("VIRTX_TEST_VMS") ?? 14),
   UNTIL = Date.parse(Deno.env.get("VIRTX_TEST_UNTIL") ?? "") || Infinity;
 const KINDS = ["partitioned", "frozen", "powered off"] as const;
