@@ -8,7 +8,7 @@ const DENO = { execPath: "/usr/bin/deno", version: "2.9.6", env: { HOME: "/root"
 const UNIT = ["tests/unit/vm/a_test.ts", "tests/unit/vm/b_test.ts"];
 
 function failure(files: string[], failedIn: string | undefined, output = "", invocation = DENO) {
-  const [part] = testParts(files, new Map(), new Set());
+  const [part] = testParts(files, new Map(), () => false);
   assert.ok(part);
   const junit = failedIn === undefined ? "" : `<testcase name="good" classname="./${files[0]}"></testcase>
     <testcase name="bad" classname="./${failedIn}"><failure/></testcase></testsuites>`;
