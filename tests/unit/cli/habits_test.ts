@@ -161,9 +161,9 @@ Deno.test("ordinary mistakes at a host", async (t) => {
     for (const line of [plan, "audit --details"]) {
       assert.match(await atTerminal(line), /an empty CD drive.*managed network lan/);
     }
-    const asReleased = /\(empty drive\).*bridge vtx\.lan/s;
-    assert.match((await runInProcess(plan, { env })).stdout, asReleased);
-    assert.match((await runInProcess(`${plan} -o json`, { env, answer: "n" })).stdout, asReleased);
+    assert.match((await runInProcess(plan, { env })).stdout, /an empty CD drive.*managed network lan/s);
+    const forPrograms = /\(empty drive\).*bridge vtx\.lan/s;
+    assert.match((await runInProcess(`${plan} -o json`, { env, answer: "n" })).stdout, forPrograms);
   });
 });
 

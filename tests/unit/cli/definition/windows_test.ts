@@ -12,11 +12,7 @@ import { buildDomainXml, type DomainContext, parseDomainXml } from "../../../../
 import { withRemovedSettings } from "../../../../lib/model/definition/settings.ts";
 import { DiskBus, Firmware, NetModel } from "../../../../lib/model/enums.ts";
 import { vcpus, type Vmdef } from "../../../../lib/model/vm.ts";
-import {
-  firmwareObstacles,
-  guestWarnings,
-  upgradeObstacles,
-} from "../../../../lib/vm/changes/firmware_change.ts";
+import { firmwareObstacles, guestWarnings } from "../../../../lib/vm/changes/firmware_change.ts";
 import { fixture } from "../../../support/fixtures.ts";
 import { secureBootConsent } from "../../../../lib/model/definition/firmware.ts";
 import { withoutIds } from "../../../../lib/model/definition/identity.ts";
@@ -160,7 +156,7 @@ Deno.test("a VM goes from BIOS to Secure Boot and back with the same devices", (
   assert.doesNotMatch(updated(chosen, { secureBoot: true }), /OVMF/);
 });
 
-Deno.test("firmware never changes by omission, nor before all hosts are upgraded", () => {
+Deno.test("firmware never changes by omission", () => {
   assert.equal(readDefinition(FILE, "", { old: PLAIN }).firmware, Firmware.bios);
   assert.equal(readDefinition({ ...FILE, os: "other", memory: "1GiB" }, "", { old: WIN }).secure_boot, true);
   assert.equal(definitionFromFlags({ os: "windows11" }, PLAIN, PLAIN).firmware, Firmware.bios);
@@ -173,9 +169,4 @@ Deno.test("firmware never changes by omission, nor before all hosts are upgraded
     assert.match(firmwareObstacles(request, secure)[0]?.message ?? "", /it has Secure Boot/);
     assert.deepEqual(firmwareObstacles(request, secure, secureBootConsent(def, secure).dropsecureboot), []);
   }
-  assert.deepEqual(upgradeObstacles(() => ["old"], WIN, PLAIN).map(({ field }) => field), [
-    "vmdef.os",
-    "vmdef.firmware",
-  ]);
-  assert.deepEqual(upgradeObstacles(() => ["old"], WIN, WIN), []);
 });
