@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The table of the release and commit on which each test of a platform has last passed. The runner writes it. */
+/** The release and commit on which each test of a platform has last passed. The runner writes this table. */
 import { unlessMissing } from "../../lib/posix/unless_missing.ts";
 import { writeAll } from "../../lib/std/bytes.ts";
 

@@ -16,8 +16,8 @@ export interface Schedulers {
 export interface Daemon {
   readonly host: Host;
   readonly schedulers: Schedulers;
-  /** Has a pass run at the scheduler's next beat. */
-  wake(kind: DutyKind): void;
+  /** Has a pass run at the next multiple of `beatMs`. */
+  wake(kind: DutyKind, beatMs?: number): void;
 }
 
 export type Violation =

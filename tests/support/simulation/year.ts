@@ -86,8 +86,8 @@ class Year {
     const { time, clock } = this.world;
     const host = new Host(index, this.world);
     const planned = new Map<DutyKind, number>();
-    const wake: Daemon["wake"] = (kind) => {
-      const waitMs = BEAT_MS - time.now() % BEAT_MS;
+    const wake: Daemon["wake"] = (kind, beatMs = BEAT_MS) => {
+      const waitMs = beatMs - time.now() % beatMs;
       const at = time.now() + waitMs;
       if (planned.get(kind) === at) return;
       planned.set(kind, at);
