@@ -301,9 +301,11 @@ Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
 
   await t.step("definitions and operations read as they did", () => requireListings(must, state));
 
-  await t.step("a deletion that was cut off is finished", async () => {
-    await must("timeout 60 sh -c 'while test -e $(cat doomed.path); do sleep 0.5; done'");
-    assert.doesNotMatch(await must("virtx vm list"), /doomed/);
+  // The record does not identify the file, and a path alone could be another VM's by now.
+  await t.step("a deletion that was cut off is finished, and leaves the disk", async () => {
+    await desk.shows("ls /vms/xml/*/.journal | wc -l", /^0$/m);
+    await desk.shows("virtx vm list -o name | grep -c doomed", /^0$/m);
+    await must("test -e $(cat doomed.path)");
     assert.deepEqual(await (await cluster.daemon(1).fetch("/readyz")).json(), { ready: true, degraded: [] });
   });
 
@@ -312,9 +314,11 @@ Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
   });
 
   await t.step("a VM starts with its UEFI variables", async () => {
-    await must("virtx vm start efi && virtx vm kill efi --yes");
-    const variables =
-      "$(virsh dumpxml $(virtx vm get efi -o template={uuid}) | grep -oP '<nvram.*>\\K/[^<]+')";
+    await must("virtx vm start efi");
+    const xml = await must("virsh dumpxml $(virtx vm get efi -o template={uuid})");
+    await must("virtx vm kill efi --yes");
+    // The firmware takes seconds to fill a new file.
+    const [, variables] = /<nvram.*>(\/.*)<\/nvram>/.exec(xml) ?? assert.fail(xml);
     await must(`tr -d '\\0' < ${variables} | grep -ac BootOrder`);
   });
 

@@ -272,7 +272,7 @@ const AFTER_UNPACKING = `
 for part in vms/ds/.virtxd/trash vms/ds/keeper vms/ds/heir; do
   if [ -e /$part ]; then tar -xzf /tmp/state -C / $part; fi
 done
-if [ -e ${IMAGES}/adopted.img ]; then mount --bind ${IMAGES} ${POOL}; fi
+if [ -e ${POOL} ]; then mount --bind ${IMAGES} ${POOL}; fi
 if [ -e /vms/safe ]; then ${MOUNT_BACKUP_POOL}; fi`;
 
 export async function unpack(host: LabHost, archive: string): Promise<void> {
