@@ -37,7 +37,6 @@ Deno.test(`a cluster of ${PREVIOUS_RELEASE.version} is upgraded host by host, an
     await upgrade.checkWrites();
   });
 
-  await step("each version manages the VMs of the other", () => upgrade.manageVmsOfBothVersions());
   await step("a UEFI VM moves to this version and back", () => upgrade.moveUefiVariables());
 
   await step("either client manages VMs of the other version", async () => {

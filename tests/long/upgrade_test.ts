@@ -28,6 +28,8 @@ Deno.test("an unsecured cluster of three hosts is upgraded, taken back and upgra
     await upgrade.checkWrites();
   });
 
+  await step("each version manages the VMs of the other", () => upgrade.manageVmsOfBothVersions());
+
   await step("either client finds that all hosts agree", async () => {
     for (const n of [1, 2]) {
       const desk = await CliHost.set(cluster, n);
