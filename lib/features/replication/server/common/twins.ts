@@ -28,7 +28,7 @@ export class Twins {
     return this.#reported.has(vm);
   }
 
-  /** Finds this host's guests whose UUID belongs to a VM at a remote. virsh or openSUSE/virtx starts those. */
+  /** Finds this host's guests whose UUID belongs to a VM at a remote. virsh can start those. */
   async findLocal(): Promise<readonly string[]> {
     const { monitor, remoteVms, replications } = this.#site;
     const reservations = remoteVms.cached;

@@ -10,7 +10,7 @@ const SILENT_MS = 110_000;
 /** Longer than a reboot. */
 const CRITICAL_MS = 900_000;
 
-/** Notices the remotes that are too old, or have fallen silent. A single server cannot report its own death. */
+/** Notices the remotes that are too old or silent. A single server cannot report its own death. */
 export class Contact {
   /** By the ID of the remote: the first of the greetings that have failed since it was last heard. */
   readonly #failures = new Map<string, { readonly since: number; readonly error: Message }>();
@@ -26,7 +26,7 @@ export class Contact {
     this.#versions.set(id, { isSupported: isSupported(capabilities), at: this.now() });
   }
 
-  /** Whether the remote has at least the previous release. Undefined without a greeting of at most that age. */
+  /** Whether the remote has at least the previous release. Undefined if no greeting is that recent. */
   isSupported(id: string, maxAgeMs: number = Infinity): boolean | undefined {
     const known = this.#versions.get(id);
     return known && this.now() - known.at <= maxAgeMs ? known.isSupported : undefined;
