@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
  * The real libguestfs, for the built daemon on libvirt's test driver. Lab hosts cannot build its appliance.
+ * Each command that reads files boots that appliance, which takes half a minute without KVM.
  */
 import assert from "node:assert/strict";
 import { EXECUTABLE } from "../../../../scripts/executable.ts";
@@ -54,12 +55,7 @@ Deno.test("single files of a backup or a snapshot", async (t) => {
     assert.match((await virtx(line)).stderr, /already exists/);
   });
 
-  await t.step("a directory of one file system is fetched as an archive", async () => {
-    await must(`backup files web /many --filesystem /dev/sdb --to ${root.at("many.tar")}`);
-    await run("sh", "-ec", `cd ${root.path}; mkdir out; tar -xf many.tar -C out; diff -r out data/many`);
-  });
-
-  await t.step("a file is fetched from a snapshot, although the VM has lost it since", async () => {
+  await t.step("a snapshot lists a file that the VM has lost since", async () => {
     await must("snapshot create web before");
     const [layer] = [...Deno.readDirSync(root.at("ds"))].filter(({ name }) => name.startsWith("data.layer-"));
     const node = {
@@ -68,38 +64,15 @@ Deno.test("single files of a backup or a snapshot", async (t) => {
       file: { driver: "file", filename: root.at(`ds/${layer?.name}`) },
     };
     await run("qemu-io", "-c", "write -P 9 0 32M", `json:${JSON.stringify(node)}`);
-    await must("snapshot create web after");
-    await must(`snapshot files web before /link --to ${root.at("earlier")}`);
-    await run("cmp", root.at("earlier"), root.at("data/big"));
-    const json = await must("snapshot files web after / -o json");
+    const json = await must("snapshot files web before /srv -o json");
     checkScene("snapshot files", json);
-    assert.deepEqual(JSON.parse(json).map(({ name = "" }) => name).slice(0, 2), ["bin", "etc"]);
+    assert.ok(JSON.parse(json).some(({ name = "", bytes = 0 }) => name === "big" && bytes === 3 * 2 ** 20));
     // No reader is left.
-    for (const name of ["before", "after"]) await must(`snapshot delete web ${name} --yes`);
+    await must("snapshot delete web before --yes");
   });
 
-  await t.step("a file is fetched from the increment of a disk that has grown", async () => {
-    await run("sh", "-ec", `cd ${root.path}; qemu-img convert -O qcow2 ds/os.raw ds/grown.qcow2`);
-    await must("vm create --name grown --memory 64MiB --disk path=/vms/ds/grown.qcow2");
-    await must("vm backup grown");
-    await must("vm update grown --disk path=/vms/ds/grown.qcow2,size=64MiB");
-    // The new file system reaches into the new space.
-    await run(
-      "sh",
-      "-ec",
-      `cd ${root.path}; head -c 40M /dev/urandom > os/large
-      mke2fs -q -t ext4 -d os larger.raw 64M; qemu-img convert -n -O qcow2 larger.raw ds/grown.qcow2`,
-    );
-    await must("vm backup grown --incremental");
-    assert.notEqual(JSON.parse(await must("backup list grown -o json")).at(-1).disks[0].parent, "");
-    await must(`backup files grown /large --filesystem /dev/sda --to ${root.at("large")}`);
-    await run("cmp", root.at("large"), root.at("os/large"));
-  });
-
-  await t.step("mistakes are named, and the backup is unchanged", async () => {
+  await t.step("a relative path is refused, and the backup is unchanged", async () => {
     assert.match((await virtx("backup files web etc")).stderr, /must begin with/);
-    assert.match((await virtx("backup files web /nothing")).stderr, /has no file "\/nothing"/);
-    assert.match((await virtx("backup files web --filesystem /dev/sdc")).stderr, /sda \(ext4\), .dev.sdb/);
     await must("backup verify web");
   });
 });

@@ -3,76 +3,16 @@
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { globSync, readdirSync } from "node:fs";
-import type { TargetLogin } from "../../../../lib/features/backups/schema/targets.ts";
 import { must } from "../../../../scripts/command.ts";
-import { Ceph, S3_USER } from "../../../../scripts/lab/ceph.ts";
 import { startServer } from "../../../../scripts/lab/server.ts";
 import { until } from "../../../../scripts/lab/until.ts";
-import { ensureOnly } from "../../../../scripts/packages.ts";
-import { silentProgress } from "../../../../scripts/progress.ts";
 import { freePort } from "../../../support/free_port.ts";
 import { readPages, shellBlocks } from "../../../support/manual.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
-import { jobSite } from "../../../unit/features/backups/server/job_site.ts";
-
-const hostname = "127.0.0.1", password = "correct horse", target = "far", pool = "/vms";
-
-async function start(...packages: readonly string[]) {
-  await ensureOnly(silentProgress, ["restic", ...packages]);
-  const site = await jobSite(), offsite = await site.backupService.offsite(), vm = await site.create("web");
-  return {
-    ...site,
-    vm,
-    offsite,
-    add: (login: TargetLogin, more = {}) =>
-      offsite.targets.add(target, login, { keep: { last: 1 }, ...more }, ""),
-    check: (prune: boolean) => offsite.targets.check(target, { all: true, prune }),
-    /** Uploads a new backup, deletes it here, and compares what comes back. */
-    async roundTrip(): Promise<void> {
-      const data = randomBytes(4 << 20);
-      await Deno.writeFile(site.host.shared.at("/vms/ds/web.raw"), data);
-      const { name } = await site.backups.take(vm, { pool, full: true, exclude: [], deadline: 1 });
-      await offsite.upload({ target, vm, name });
-      await site.backups.delete(vm, name);
-      await offsite.fetch({ target, vm, name, pool });
-      assert.ok(
-        data.equals(
-          (await site.backups.read({ vm, name, disk: 0 }, { offset: 0, length: data.length })).bytes,
-        ),
-      );
-    },
-  };
-}
-
-Deno.test("S3: wrong keys and a full bucket are named, and lose nothing", async () => {
-  await using site = await start();
-  await using ceph = await Ceph.start({ hostname, port: freePort() });
-  const port = freePort();
-  await ceph.gateway(hostname, port);
-  const login = {
-    url: `s3:http://${hostname}:${port}/far`,
-    password,
-    user: S3_USER.accessKey,
-    key: S3_USER.secretKey,
-  };
-  await assert.rejects(site.add({ ...login, key: "typo" }), /access is denied/);
-  await assert.rejects(site.add({ ...login, user: "typo" }), /access is denied/);
-  assert.equal((await site.add(login)).created, true);
-  await assert.rejects(site.add({ ...login, password: "typo" }), /password is wrong/);
-  await site.roundTrip();
-  const quota = (...args: string[]) =>
-    ceph.run("radosgw-admin", "quota", ...args, "--quota-scope=bucket", "--bucket=far");
-  await quota("set", "--max-size=5M");
-  await quota("enable");
-  await assert.rejects(site.roundTrip(), /no space is left, or a quota is reached/);
-  assert.deepEqual([(await site.offsite.list(target)).length, (await site.backups.list()).length], [1, 2]);
-  await quota("disable");
-  await site.roundTrip();
-  assert.deepEqual(await site.check(true), { removed: 1 });
-});
+import { hostname, password, pool, target, targetSite } from "./target_site.ts";
 
 Deno.test("REST: an append-only server with a login and a private CA", async () => {
-  await using site = await start("rclone", "openssl");
+  await using site = await targetSite("rclone", "openssl");
   await using dir = await TempDir.create();
   const port = freePort(), key = "p@ss/w%41rd:", [cert, tlsKey] = [dir.at("cert"), dir.at("key")];
   const subject = ["-subj", "/CN=far", "-addext", `subjectAltName=IP:${hostname}`];
@@ -124,7 +64,7 @@ Deno.test("REST: an append-only server with a login and a private CA", async () 
 });
 
 Deno.test("SFTP: only the known server, and only stale locks are removed", async () => {
-  await using site = await start("openssh-server");
+  await using site = await targetSite("openssh-server");
   await using dir = await TempDir.create();
   const port = freePort(), read = (name: string) => Deno.readTextFile(dir.at(name));
   for (const name of ["host", "me"]) {
@@ -177,7 +117,7 @@ Deno.test("SFTP: only the known server, and only stale locks are removed", async
 });
 
 Deno.test("directory: a killed upload resumes, unchanged data is not sent again, and the manual's restore works", async () => {
-  await using site = await start();
+  await using site = await targetSite();
   await using dir = await TempDir.create();
   const { vm, offsite } = site,
     url = dir.at("repo"),

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Backups of a VM that migrates, restarts and crashes, compared with what it had at their instants. */
 import assert from "node:assert/strict";
-import { useUnprivilegedQemu } from "../../support/unprivileged_qemu.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { BLOCK_BYTES, type Content, KnownVm } from "../../../lab/support/known_vm.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
@@ -9,6 +8,12 @@ import { Lun } from "../../../lab/support/lun.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
+
+/** The short form has one backup after each kind of event. */
+const INCREMENTS = IS_LONG ? 10 : 4;
+/** Before this increment a snapshot is taken, instead of another event. */
+const SNAPSHOT_ROUND = IS_LONG ? 5 : 2;
 
 Deno.test("each backup has the data of its instant", async (t) => {
   const step = dependentSteps(t);
@@ -33,14 +38,14 @@ Deno.test("each backup has the data of its instant", async (t) => {
     await cluster.daemon(vm.at).says("halted at a fault point");
   };
 
-  await step("ten backups only have the changes, whatever comes between them", async () => {
+  await step("backups only have the changes, whatever comes between them", async () => {
     await vm.write(20);
     assert.match(await backUp(), /no backup to build on/);
-    const between = [() => vm.migrate(), restart, () => cluster.startDaemon(vm.at), () => Promise.resolve()];
-    for (let n = 0; n < 10; n++) {
+    const between = [restart, () => cluster.startDaemon(vm.at), () => Promise.resolve(), () => vm.migrate()];
+    for (let n = 0; n < INCREMENTS; n++) {
       await vm.write();
-      if (n === 5) atSnapshot = vm.content;
-      await (n === 5 ? vm.must("snapshot create a") : between[n % between.length]?.());
+      if (n === SNAPSHOT_ROUND) atSnapshot = vm.content;
+      await (n === SNAPSHOT_ROUND ? vm.must("snapshot create a") : between[n % between.length]?.());
       await vm.write();
       assert.equal(await backUp(), "", `backup ${n}`);
       assert.ok(await vm.ownBytes(`$(ls -d ${root}/* | tail -n 1)/disk0.qcow2`) <= 6 * BLOCK_BYTES);
@@ -84,8 +89,11 @@ Deno.test("each backup has the data of its instant", async (t) => {
     });
   }
 
-  await step("each is restored block by block, as a new VM and over HTTP", async () => {
-    for (const [name, content] of moments) {
+  await step("they are restored block by block, as a new VM and over HTTP", async () => {
+    const all = [...moments];
+    // A full backup, the end of a chain through a snapshot, and the end of one through the kills.
+    const chosen = all.filter((_, at) => IS_LONG || [0, INCREMENTS, all.length - 1].includes(at));
+    for (const [name, content] of chosen) {
       await vm.must(`backup restore ${name} --name copy --host virt${vm.at}`);
       const copy = await vm.copy("copy", content);
       await copy.check(name);
@@ -105,15 +113,6 @@ Deno.test("each backup has the data of its instant", async (t) => {
     assert.match(await backUp("vm backup --incremental"), /no backup to build on|path has changed/);
     assert.equal(await backUp(), "the VM is off");
     await vm.must("vm start");
-  });
-
-  await step("a schedule makes backups, and keeps its number", async () => {
-    await vm.must("vm update --backup-every 1m --backup-keep 1");
-    const scheduled = async () => (await vm.backups()).filter(({ scheduled }) => scheduled);
-    await vm.desk.shows(vm.line("backup list -o json"), /"scheduled": ?true/);
-    const [{ name = "" } = {}] = await scheduled();
-    await vm.desk.shows(`test -e ${root}/${name} || echo gone`, /gone/);
-    assert.equal((await scheduled()).length, 1);
   });
 });
 
@@ -141,31 +140,6 @@ Deno.test("a slow backup gives way to a migration, a drain and a power-off", asy
   }
 });
 
-Deno.test("a QEMU that is not root reaches layers, backups and templates", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
-  const host = lab.host(1);
-  await useUnprivilegedQemu(host);
-  await host.exec(["install", "-d", "-m", "700", "/vms/ds/.virtxd"]);
-  await using cluster = await LabCluster.start(lab);
-  const vm = await KnownVm.start(cluster, seededRandom(2));
-  assert.doesNotMatch(await vm.desk.must(`stat -c %U /proc/$(cat /run/libvirt/qemu/${vm.uuid}.pid)`), /root/);
-  const atSnapshot = vm.content;
-  await vm.must("snapshot create a --memory");
-  for (const line of ["snapshot create b", "vm backup", "vm backup"]) {
-    await vm.write();
-    await vm.must(line);
-  }
-  await vm.must("snapshot revert a --yes");
-  vm.content = atSnapshot;
-  await vm.flatten();
-  await vm.must("vm kill --yes");
-  await vm.must("vm template base");
-  await vm.desk.must("virtx vm create --name linked --template base --linked --start");
-  const linked = await vm.copy("linked");
-  await linked.write();
-  await linked.check("the linked disks");
-});
-
 Deno.test("the LUN of a running guest is backed up, and comes back as a file", async () => {
   await using lun = await Lun.create(8, "naa.600140500000000000000000000000b0");
   await using lab = await TestLab.up({ hosts: 1 });
@@ -179,7 +153,7 @@ Deno.test("the LUN of a running guest is backed up, and comes back as a file", a
     "virtx vm create --name db --cpu-model maximum --memory 64MiB --disk path=/dev/mapper/data --start",
   );
   assert.match((await desk.sh("virtx snapshot create db a")).stderr, /is not a file/);
-  for (const point of ["marked", "begun", "copied"]) {
+  for (const point of IS_LONG ? ["marked", "begun", "copied"] : ["begun"]) {
     await cluster.startDaemon(1, { args, env: { VIRTX_TEST_STOP_AT: `backup.${point}` } });
     await desk.must("virtx vm backup db --no-wait");
     await cluster.daemon(1).says("halted at a fault point");

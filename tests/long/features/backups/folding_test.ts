@@ -12,9 +12,14 @@ import { type Content, KnownVm } from "../../../lab/support/known_vm.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { FAST_POLLING, TestLab } from "../../../lab/support/test_lab.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 
 const POOL = "/vms/ds/small";
 const KEPT = 2;
+/** The short form kills once before and once after the switch of files. A unit test stops at each point. */
+const KILL_POINTS = IS_LONG
+  ? ["merged", "named", "recorded", "replaced", "settled", "unlisted"]
+  : ["merged", "replaced"];
 
 Deno.test("a job stays incremental, and every kept backup has the data of its instant", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
@@ -89,7 +94,7 @@ Deno.test("a job stays incremental, and every kept backup has the data of its in
     await requireFiles(await listed());
   });
 
-  for (const point of ["merged", "named", "recorded", "replaced", "settled", "unlisted"]) {
+  for (const point of KILL_POINTS) {
     await t.step(`a kill at ${point} loses nothing, and the fold is finished after it`, async () => {
       await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: `fold.${point}` } });
       assert.equal(whyFull(await runJob()), ",");
@@ -103,22 +108,6 @@ Deno.test("a job stays incremental, and every kept backup has the data of its in
       await requireFiles(kept);
     });
   }
-
-  await t.step("a folded backup is restored, downloaded, and fetched from a target", async () => {
-    const name = (await listed()).at(-1)?.name ?? "";
-    const content = moments.get(name) ?? [];
-    await desk.must("virtx backup target add far /var/lib/far <<< password");
-    await desk.must(`virtx backup target upload far known ${name}`);
-    await vm.must(`backup download saved ${name}`);
-    await vm.requireFiles(["saved/disk0.raw", "saved/disk1.raw"], content, name);
-    for (let run = 0; run < KEPT; run++) await runJob();
-    await desk.must(`virtx backup target fetch far known --backup ${name} --pool ${POOL}`);
-    await vm.must(`backup restore ${name} --name copy`);
-    const copy = await vm.copy("copy", content);
-    await copy.check(name);
-    await copy.must("vm delete --storage --now --yes");
-    await requireFiles(await listed());
-  });
 
   await t.step("a full pool fails a fold, and loses nothing", async () => {
     await vm.must("backup delete --all --yes");

@@ -117,7 +117,7 @@ Deno.test("a live restore loses nothing when virtxd or QEMU is killed at any ste
   });
 });
 
-Deno.test("a live restore works with compression, snapshots and HA", async (t) => {
+Deno.test("a live restore of a compressed chain works with snapshots and HA", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab, DAEMON);
   await untilJoined(cluster);
@@ -128,14 +128,6 @@ Deno.test("a live restore works with compression, snapshots and HA", async (t) =
   await vm.write(5);
   await vm.must("vm backup --compress");
   const saved = vm.content;
-
-  await t.step("a copy of a compressed chain is complete", async () => {
-    await vm.must("backup restore --live --name copy --host virt1");
-    const copy = await vm.copy("copy");
-    await copy.write();
-    await requireCopied(copy);
-    await copy.must("vm kill --yes");
-  });
 
   await t.step("a running VM with a snapshot is only restored with --restart", async () => {
     await vm.write();

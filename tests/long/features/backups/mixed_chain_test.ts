@@ -7,11 +7,11 @@ import { TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
 import { useUnprivilegedQemu } from "../../support/unprivileged_qemu.ts";
-import { PREVIOUS_RELEASE, versionBefore } from "../../support/version_before.ts";
+import { versionBefore } from "../../support/version_before.ts";
 
 Deno.test("a chain goes on through stops and growth, and each backup has the data of its instant", async (t) => {
   const step = dependentSteps(t);
-  const executable = await versionBefore(PREVIOUS_RELEASE.commit);
+  const executable = await versionBefore();
   await using lab = await TestLab.up({ hosts: 1 });
   await useUnprivilegedQemu(lab.host(1));
   await using cluster = await LabCluster.start(lab);
@@ -80,7 +80,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
     await cluster.startDaemon(1, { executable });
     await start();
     await vm.write();
-    assert.equal(await backUp(""), "|"); // it knows no --incremental
+    assert.equal(await backUp(), "|");
     const names = [...moments.keys()];
     for (const name of [names[2], names[0], names[3]]) {
       await vm.must(`backup delete ${name} --fold --yes`);

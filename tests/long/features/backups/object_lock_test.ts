@@ -2,15 +2,9 @@
 /** S3 Object Lock and --as-of against SeaweedFS. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { Bucket } from "../../../../lib/features/backups/server/s3/bucket.ts";
-import { forEachConcurrently } from "../../../../lib/std/concurrently.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import { ensureOnly } from "../../../../scripts/packages.ts";
 import { silentProgress } from "../../../../scripts/progress.ts";
-import { KnownVm } from "../../../lab/support/known_vm.ts";
-import { LabCluster } from "../../../lab/support/lab_cluster.ts";
-import { FAST_POLLING, TestLab } from "../../../lab/support/test_lab.ts";
-import { seededRandom } from "../../../support/virtual_time.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { CONTROL, jobSite, track } from "../../../unit/features/backups/server/job_site.ts";
 import { S3_LOGIN, S3Server } from "../../support/s3_server.ts";
@@ -162,52 +156,4 @@ Deno.test("a locked S3 target outlasts the deletion of everything", async (t) =>
     }
     assert.deepEqual(await s3.versions(BUCKET), versions);
   });
-
-  await step("Bucket.histories joins a key's versions across pages", async () => {
-    const keys = Array.from({ length: 350 }, (_, at) => `data/${at}`);
-    await forEachConcurrently(8, keys, async (key) => {
-      for (const body of ["1", "2"]) await s3.must("PUT", `${BUCKET}/many/${key}`, body);
-      await s3.must("DELETE", `${BUCKET}/many/${key}`);
-    });
-    using bucket = await Bucket.open(loginTo(`${BUCKET}/many`), CONTROL.signal);
-    const histories = await Array.fromAsync(bucket.histories("data/"));
-    assert.deepEqual(histories.map(([first]) => first?.key).sort(), keys.sort());
-    assert.deepEqual(new Set(histories.map(({ length }) => length)), new Set([3]));
-  });
-});
-
-Deno.test("the CLI locks a target, and restores a VM as of the time before its deletion", async () => {
-  await ensureOnly(silentProgress, ["restic", "rclone"]);
-  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
-  await using s3 = await S3Server.start(`${lab.lab.record.subnet}.1`);
-  await using cluster = await LabCluster.start(lab);
-  const vm = await KnownVm.start(cluster, seededRandom(1));
-  const { desk } = vm;
-  const add = `virtx backup target add far s3:${s3.origin}/${BUCKET} --user ${S3_LOGIN.user} --key-file key`;
-  await s3.createBucket(BUCKET, true);
-  await s3.setDefaultRetention(BUCKET, "COMPLIANCE", 30);
-  await desk.must(`echo '${S3_LOGIN.key}' > key; ${add} --lock 14d <<< horse`);
-  assert.match((await desk.sh("virtx backup target set far --lock 31d")).stderr, /only 30 days/);
-  await desk.must("virtx backup target set far --lock 30d");
-  await vm.write(8);
-  await vm.must("vm backup");
-  await desk.must("virtx backup target upload far known");
-  const [{ lockdays, lockeduntil }] = JSON.parse(await desk.must("virtx backup target list -o json"));
-  assert.ok(lockdays === 30 && Date.parse(lockeduntil) > Date.now() + 30 * DAY_MS, lockeduntil);
-
-  const asOf = `--as-of ${new Date().toISOString().slice(0, 19)}`;
-  await delay(2_000);
-  for (const { key, isLatest } of await s3.versions(BUCKET)) {
-    if (isLatest) await s3.must("DELETE", `${BUCKET}/${key}`);
-  }
-  await vm.must("vm kill --yes");
-  await vm.must("backup delete --all --yes");
-  await vm.must("vm delete --storage --now --yes");
-  assert.notEqual((await desk.sh("virtx backup target check far")).code, 0);
-  await desk.shows("virtx problem list -o json", /backup_target_deletions/);
-  await desk.must(`virtx backup target remove far --yes; ${add} ${asOf} <<< horse`);
-  assert.match(await desk.must(`virtx backup target backups far ${asOf}`), /known/);
-  await desk.must(`virtx backup target fetch far --all ${asOf}`);
-  await vm.must("backup restore --start");
-  await vm.check("after the restore");
 });

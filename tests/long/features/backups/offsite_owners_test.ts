@@ -63,7 +63,7 @@ async function cluster(url: string) {
       await offsite.upload({ target, vm, name: place.name });
       return place.name;
     },
-    /** Leaves the target as older versions do: without these tags, and without a record of its snapshots. */
+    /** Makes the target's snapshots those of an unknown writer: without these tags, and without a record. */
     async untag(): Promise<void> {
       await Deno.remove(store.tree.at(".virtxd/adopted-snapshots"), { recursive: true });
       const { id, host } = await services.identity();
@@ -118,7 +118,7 @@ Deno.test("a cluster deletes only what it has written or adopted", async (t) => 
   });
 });
 
-Deno.test("snapshots of older versions are pruned only by the cluster that can vouch for them", async () => {
+Deno.test("snapshots without a writer's tags are pruned only by the cluster that can vouch for them", async () => {
   await using dir = await TempDir.create();
   await using a = await cluster(dir.at("repo"));
   const first = await a.upload(0);

@@ -4,8 +4,11 @@ import { KnownVm } from "../../../lab/support/known_vm.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 
-Deno.test("a live backup of an almost empty 10 TiB disk takes the space of its data", async () => {
+const SIZE_TIB = IS_LONG ? 10 : 2;
+
+Deno.test("a live backup of a huge, almost empty disk takes the space of its data", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(1)), { desk } = vm;
@@ -13,7 +16,8 @@ Deno.test("a live backup of an almost empty 10 TiB disk takes the space of its d
   await vm.write();
   await vm.must("vm backup");
   await desk.must(
-    "qemu-img create -f qcow2 /vms/ds/big.qcow2 10T && qemu-io -c 'write -P 7 9T 1M' /vms/ds/big.qcow2",
+    `qemu-img create -f qcow2 /vms/ds/big.qcow2 ${SIZE_TIB}T &&
+      qemu-io -c 'write -P 7 ${SIZE_TIB - 1}T 1M' /vms/ds/big.qcow2`,
   );
   await vm.must("vm update --disk path=/vms/ds/big.qcow2,man=managed");
   /** Checks the latest backup, and returns which of its disks are incremental. */

@@ -12,14 +12,21 @@ import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { pairVault } from "../../../lab/support/vault_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 
 const DAY_MS = 86_400_000;
-const KILLS = ["source", "vault.copied", undefined, "vault.finished", "vault.arrived", undefined, "source"];
+/** What is killed on each day. The number of days is odd, so the last one has a marker of its own. */
+const KILLS = IS_LONG
+  ? ["source", "vault.copied", undefined, "vault.finished", "vault.arrived", undefined, "source"]
+  : ["source", "vault.finished", "vault.arrived"];
+const LAST_DAY = KILLS.length - 1;
+/** More empty backups than the vault keeps days. */
+const FLOOD = IS_LONG ? 100 : 8;
 /** Each backup takes seconds on a busy machine. */
 const FLOOD_MS = 1_200_000;
 const PULL = "virtx vault pull berlin";
 
-Deno.test("a vault restores seven days after its source has done its worst", async (t) => {
+Deno.test("a vault restores each day after its source has done its worst", async (t) => {
   await using sites = await TwoSites.up();
   const step = dependentSteps(t);
   const source = sites.desk(1);
@@ -30,9 +37,9 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
   const days: { name: string; content: Content; marker: string }[] = [];
   const held = async (): Promise<readonly { name: string; doubt: string | null }[]> =>
     JSON.parse(await vault.must("virtx backup list web -o json"));
-  await pairVault(sites, { flags: "--keep-daily 7 --bandwidth 1MiB" });
+  await pairVault(sites, { flags: `--keep-daily ${KILLS.length} --bandwidth 1MiB` });
 
-  await step("seven daily backups arrive, although both sides are killed", async () => {
+  await step("daily backups arrive, although both sides are killed", async () => {
     let marker = "";
     for (const [day, kill] of KILLS.entries()) {
       if (day > 0) await sites.shiftClock(2, day * DAY_MS);
@@ -74,12 +81,12 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
   });
 
   await step(
-    "the source deletes all, moves its clock by a year, and makes a hundred empty backups",
+    "the source deletes all, moves its clock by a year, and makes many empty backups",
     async () => {
       await source.must("virtx vm kill web --yes && virtx backup delete web --all --yes");
       await sites.shiftClock(1, 365 * DAY_MS);
       for (const disk of await vm.tops()) await source.must(`qemu-io -c 'write -z 0 2M' ${disk}`);
-      for (let round = 0; round < 100; round++) {
+      for (let round = 0; round < FLOOD; round++) {
         await sites.hosts.daemon(1).json(
           "POST",
           `/vms/${vm.uuid}/backups`,
@@ -90,27 +97,28 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
       await vault.must("virtx vault update berlin --bandwidth 0");
       // The source has renewed its certificate by its own clock, so it falls silent until that is reset.
       assert.match((await vault.sh(PULL)).stderr, /its certificate is not trusted/);
-      assert.equal((await held()).length, 7);
+      assert.equal((await held()).length, KILLS.length);
       await sites.shiftClock(1, 0);
       const hasPulled = async () =>
-        /100 backups pulled/.test((await vault.sh(`${PULL} 2>&1`, FLOOD_MS)).stdout) || undefined;
-      await until("the hundred backups to be pulled", hasPulled, FLOOD_MS);
+        new RegExp(`\\b${FLOOD} backups pulled`).test((await vault.sh(`${PULL} 2>&1`, FLOOD_MS)).stdout) ||
+        undefined;
+      await until("the empty backups to be pulled", hasPulled, FLOOD_MS);
       await sites.shiftClock(2, 20 * DAY_MS);
       assert.doesNotMatch(await vault.must(PULL), /pruned/);
       const all = await held();
       assert.deepEqual([all.length, all.filter(({ doubt }) => !doubt).map(({ name }) => name)], [
-        107,
+        KILLS.length + FLOOD,
         days.map(({ name }) => name),
       ]);
       await vault.shows("virtx problem list -o json", /vault_backups_suspect[^]*erased or replaced/);
     },
   );
 
-  await step("each of the seven is restored exactly, with its UEFI variables and TPM state", async () => {
+  await step("each day is restored exactly, with its UEFI variables and TPM state", async () => {
     vm.at = 2;
     for (const [day, { name, content, marker }] of days.entries()) {
       // Without a name, the choice is the latest from before the attack.
-      await vault.must(`virtx backup restore web ${day === 6 ? "" : name} --yes`);
+      await vault.must(`virtx backup restore web ${day === LAST_DAY ? "" : name} --yes`);
       await vm.check(`day ${day}`, content);
       assert.deepEqual(await readFirmwareMarkers(vault.host, firmware), { variables: marker, tpm: marker });
       await vault.must("virtx vm delete web --storage --now --yes");
@@ -125,10 +133,11 @@ Deno.test("a vault restores seven days after its source has done its worst", asy
     assert.match(await source.must("virtx vault pull cellar --latest"), /1 backup pulled/);
     await source.must("virtx backup restore web --yes && virtx vault delete cellar --yes");
     vm.at = 1;
-    await vm.check("back at the source", days[6]?.content);
-    assert.deepEqual(await readFirmwareMarkers(source.host, firmware), { variables: "day6", tpm: "day6" });
+    await vm.check("back at the source", days[LAST_DAY]?.content);
+    const marker = `day${LAST_DAY}`;
+    assert.deepEqual(await readFirmwareMarkers(source.host, firmware), { variables: marker, tpm: marker });
     await vault.must("virtx vault delete vault1 --yes");
     await pairVault(sites);
-    assert.equal((await held()).length, 107);
+    assert.equal((await held()).length, KILLS.length + FLOOD);
   });
 });

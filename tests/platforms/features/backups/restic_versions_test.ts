@@ -13,6 +13,7 @@ const FILES = [
   "tests/unit/features/backups/server/offsite_test.ts",
   "tests/long/features/backups/offsite_owners_test.ts",
   "tests/long/features/backups/backup_targets_test.ts",
+  "tests/platforms/features/backups/ceph_gateway_test.ts",
 ];
 
 for (const suite of ["bookworm", "trixie", "sid"]) {

@@ -10,7 +10,7 @@ import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { FAST_POLLING, TestLab } from "../../../lab/support/test_lab.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
-import { commandsOf } from "../../support/procedures.ts";
+import { commandsOf } from "../../../long/support/procedures.ts";
 
 const POOL = "/vms/ds/safe";
 const NAS = "/vms/nas";
