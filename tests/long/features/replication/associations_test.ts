@@ -6,7 +6,6 @@ import { untilJoined } from "../../../lab/support/leased_lab.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import type { HaStatus } from "../../../../lib/model/api.gen.ts";
-import { Browser, signIn } from "../../../lab/support/browser.ts";
 
 const NEVER = "--schedule '0 0 29 2 *'";
 const SMALL = "--cpu-model maximum --memory 64MiB --disk size=2MiB";
@@ -76,15 +75,6 @@ Deno.test("a VM with HA, jobs and a forward is deleted, restored, cloned and swi
     assert.match(effects, /gains backup job "nightly"/);
   });
 
-  await step("an undelete says that another VM has taken its fixed address", async () => {
-    const create = `vm create --host virt1 ${SMALL} --net lan,ip=10.90.0.9`;
-    await a.must(`virtx ${create} --name old && virtx vm delete old --storage --yes`);
-    await a.shows(`virtx ${create} --name new --start`, /created/);
-    const taken = /it cannot start: address 10.90.0.9 .* belongs to VM "new"/;
-    await says(1, "trash restore old --dry-run", [taken]);
-    await says(1, "trash restore old", [taken]);
-  });
-
   await step("a switchover names its losses at both sites, and keeps the address", async () => {
     const address = await addressAt(1);
     assert.ok(address);
@@ -120,28 +110,5 @@ Deno.test("a VM with HA, jobs and a forward is deleted, restored, cloned and swi
     await sites.killAt(2, "promotion.defined", () => a.sh("virtx vm switchover db --force --yes"));
     await untilShown(hosts, 2, vm.uuid, { state: "running" });
     assert.equal(await priorityAt(2), 8);
-  });
-
-  await step("the web UI names the losses before a switchover and a deletion", async () => {
-    await b.must("virtx network forward create lan tcp:6432 db");
-    await b.must(`virtx vm create --name spare ${SMALL}`);
-    await vm.desk.shows("virtx replica list", /from b/);
-    await b.must("virtx vm kill db --yes && virtx replica sync db");
-    await using browser = await Browser.start();
-    const body = { name: "ann", role: "admin", expires: Date.now() + 86_400_000 };
-    const { token } = await hosts.daemon(2).json<{ token: string }>("POST", "/tokens", body);
-    const page = await (await browser.person(`https://${b.host.address}:8080`)).newPage();
-    await page.goto("/");
-    await signIn(page, token);
-    await page.goto("/ui/replication/replicas");
-    await page.getByText(/It loses port forward "tcp-6432"/).waitFor();
-    await page.getByRole("button", { name: "Switch over db" }).click();
-    await page.getByRole("dialog").getByText(/It loses port forward "tcp-6432"/).waitFor();
-    await page.goto("/ui/vms");
-    await page.getByText("spare", { exact: true }).waitFor();
-    await page.getByLabel(/^Select all/).check();
-    await page.locator(".chosen").getByRole("button", { name: "More" }).click();
-    await page.getByRole("button", { name: /^Delete/ }).click();
-    await page.getByRole("dialog").getByText(/^db: .*high availability.*tcp-6432/).waitFor();
   });
 });

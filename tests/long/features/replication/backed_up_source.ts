@@ -39,9 +39,8 @@ export class BackedUpSource {
     return source;
   }
 
-  async setJob(flags = "", bandwidthMiB = 1): Promise<void> {
-    const settings =
-      `--schedule '0 0 29 2 *' --bandwidth ${bandwidthMiB}MiB --pool ${this.pool} --keep-last 50`;
+  async setJob(flags = ""): Promise<void> {
+    const settings = `--schedule '0 0 29 2 *' --bandwidth 1MiB --pool ${this.pool} --keep-last 50`;
     await this.desk.must(`virtx backup job set slow --vm db ${settings} ${flags}`);
   }
 
@@ -74,15 +73,13 @@ export class BackedUpSource {
     );
   }
 
-  /** Runs the job, and returns when this shell line prints "begun": by default, once it has its snapshot. */
-  async beginSlowBackup(
-    probe = "virtx snapshot list db | grep -q backup- && echo begun",
-  ): Promise<SlowBackup> {
+  /** Runs the job, and returns once it has its snapshot. */
+  async beginSlowBackup(): Promise<SlowBackup> {
     await this.writesEnough();
     const earliest = await this.vm.acknowledged();
     const job = this.desk.sh("virtx backup job run slow --wait", 600_000);
     const ended = awaitedLater(job.then(({ stdout, stderr }) => stdout + stderr, String));
-    await this.desk.shows(probe, /begun/);
+    await this.desk.shows("virtx snapshot list db | grep -q backup- && echo begun", /begun/);
     return { earliest, latest: await this.vm.acknowledged(), ended };
   }
 

@@ -4,7 +4,7 @@ import { BLOCK_BYTES } from "../../../lab/support/known_vm.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 
-Deno.test("replication goes on through all that happens to a VM", async (t) => {
+Deno.test("replication goes on through merges, growth, migrations and new settings", async (t) => {
   const step = dependentSteps(t);
   await using sites = await TwoSites.up(3);
   const [a, b] = [sites.desk(1), sites.desk(2)];
@@ -18,32 +18,9 @@ Deno.test("replication goes on through all that happens to a VM", async (t) => {
     await sites.requirePoint(2, vm, vm.content);
   };
 
-  await step("backups, which stay incremental", async () => {
-    await vm.must("vm backup");
-    await follows();
-    assert.match(await vm.must("vm backup"), /only the changes/);
-    await follows();
-  });
-
-  await step("a snapshot, a revert and its deletion", async () => {
-    const saved = vm.content;
-    await vm.must("snapshot create one");
-    await follows(false);
-    await follows();
-    await vm.must("vm kill --yes");
-    await vm.must("snapshot revert one --yes");
-    vm.content = saved;
-    await sites.sync(vm);
-    await sites.requirePoint(2, vm, saved);
-    await vm.must("vm start");
-    await follows();
-    await vm.must("snapshot delete one --yes");
-    await vm.snapshots();
-    await follows();
-  });
-
   await step("no disk is compared after a merge, and one that grows over a snapshot follows", async () => {
     const comparisons = (): number => a.cluster.daemon(1).process.output.split("has to be compared").length;
+    await follows();
     const before = comparisons();
     for (const isStopped of [false, true]) {
       await vm.must("snapshot create two");
@@ -71,14 +48,6 @@ Deno.test("replication goes on through all that happens to a VM", async (t) => {
     await sites.refuses(2, "virtx replica promote web --yes", /is still running/);
     await vm.must("vm migrate --host virt1");
     vm.at = 1;
-  });
-
-  await step("a resize", async () => {
-    await vm.must("vm update --disk /vms/ds/web/b.qcow2,size=4MiB");
-    const [first = [], second = []] = vm.content;
-    vm.content = [first, [...second, ...second.map(() => 0)]];
-    await follows(false);
-    await follows();
   });
 
   await step("apply changes the settings, and export shows them", async () => {

@@ -1,9 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Disks that look alike, and NICs that only virsh can add. */
+/** Disks that look alike, and hardware that only other tools define. */
 import assert from "node:assert/strict";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
+import {
+  diskPathsOf,
+  type ForeignDomain,
+  foreignXml,
+  machineLines,
+} from "../../../support/foreign_domains.ts";
 
 const FILES = ["/vms/ds/web/a.qcow2", "/vms/ds/web/b.qcow2"] as const;
+const FOREIGN: ForeignDomain = {
+  name: "mail",
+  title: "Mail / calendar of the second floor (Zürich)",
+  vcpus: "<vcpu>2</vcpu>",
+  cpu: "<cpu><topology sockets='1' cores='1' threads='2'/></cpu>",
+  disks: ["<target dev='vda' bus='virtio'/><serial>7c9e6679-7425-40de-944b-e07fc1f90ae7</serial>"],
+  nics: [],
+};
 
 Deno.test("each device stays itself", async (t) => {
   await using sites = await TwoSites.up();
@@ -77,5 +91,17 @@ Deno.test("each device stays itself", async (t) => {
     assert.doesNotMatch(await b.must("virtx vm export tap"), /direct/);
     assert.doesNotMatch(await b.must("virtx vm switchover tap --yes"), /left out|cannot return|not restored/);
     assert.equal(await state(), before);
+  });
+
+  await t.step("another tool's VM is promoted with its shape", async () => {
+    await a.must(`mkdir -p /vms/ds/old; qemu-img create -f qcow2 ${diskPathsOf(FOREIGN)[0]} 8M`);
+    await a.host.exec(["virsh", "define", "/dev/stdin"], { stdin: foreignXml(FOREIGN, "qemu") });
+    const uuid = (await a.must("virsh domuuid mail")).trim();
+    await a.shows("virtx vm list", /Mail/);
+    const machine = machineLines(await a.must(`virsh dumpxml --inactive ${uuid}`));
+    await a.must(`virtx vm import ${uuid} --yes && virtx vm replicate ${uuid} --to b --every 1d`);
+    await sites.until(1, uuid, ({ synced }) => synced > 0);
+    await b.must(`virtx replica promote ${uuid} --yes`);
+    assert.deepEqual(machineLines(await b.must(`virsh dumpxml --inactive ${uuid}`)), machine);
   });
 });

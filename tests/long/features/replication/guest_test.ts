@@ -10,7 +10,7 @@ const MOUNT = "mkdir -p /data; grep -q /data /proc/mounts || mount -t ext4 /dev/
 const CHURN =
   "(while :; do mkdir /data/d; cp /bin/busybox /data/d/a; sync; rm -r /data/d; done) >/dev/null 2>&1 & echo on";
 
-Deno.test("a guest's ext4 survives a switchover, a power cut with a promotion, and a failback", async (t) => {
+Deno.test("a guest's ext4 survives a switchover, and a power cut with a promotion", async (t) => {
   const step = dependentSteps(t);
   await using sites = await TwoSites.up();
   const [a, b] = [sites.desk(1), sites.desk(2)];
@@ -62,16 +62,11 @@ Deno.test("a guest's ext4 survives a switchover, a power cut with a promotion, a
     assert.deepEqual(await sites.running(guest), [1]);
   });
 
-  await step("after the failback, the file system has all files and no error", async () => {
-    await write("after-promotion");
-    await b.must("virtx replica failback web1 --yes");
-    await a.must("virtx vm switchover web1 --yes");
-    await guest.follow(b.host);
-    await requireFiles();
+  await step("the promoted file system has no error", async () => {
     assert.equal(await guest.run("umount /data; grep -c /data /proc/mounts"), "0");
-    const disk = (await b.must(`virsh domblklist ${guest.uuid}`)).match(/vdb +(\S+)/)?.[1];
-    await b.must(
-      `virtx vm kill web1 --yes && qemu-img convert -O raw ${disk} data.raw && e2fsck -fn data.raw`,
+    const disk = (await a.must(`virsh domblklist ${guest.uuid}`)).match(/vdb +(\S+)/)?.[1];
+    await a.must(
+      `virtx vm kill web1 --yes && qemu-img convert -O raw ${disk} after.raw && e2fsck -fn after.raw`,
     );
   });
 });

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Kills virtxd at each fault point of replication, on the side that has it. */
+/** Kills virtxd at the fault points of replication, on the side that has it. */
 import assert from "node:assert/strict";
 import { until } from "../../../../scripts/lab/until.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 
 /** Each with whether the new point is published by then. */
 const CYCLE_POINTS = [
@@ -29,13 +30,28 @@ const SWITCHOVER_POINTS = [
   "demotion.deleted",
 ];
 
+/**
+ * Only the long form kills at these. Each leaves the same durable state as a point that is always taken; see
+ * "After a kill" in lib/docs/internals/replication.md.
+ */
+const EQUIVALENT_POINTS: ReadonlySet<string> = new Set([
+  "replication.marked",
+  "replication.sent",
+  "replica.flushed",
+  "replication.committed",
+  "promotion.recorded",
+  "promotion.defined",
+  "demotion.seeded",
+]);
+const isChosen = (point: string): boolean => IS_LONG || !EQUIVALENT_POINTS.has(point);
+
 Deno.test("a kill at any step leaves a true point in time, and one VM", async (t) => {
   const step = dependentSteps(t);
   await using sites = await TwoSites.up();
   const vm = await sites.replicatedVm("web");
   await vm.must("vm replicate --keep 0");
 
-  for (const [point, isPublished] of CYCLE_POINTS) {
+  for (const [point, isPublished] of CYCLE_POINTS.filter(([point]) => isChosen(point))) {
     await step(point, async () => {
       await sites.sync(vm);
       await sites.sync(vm); // this one has waited for the merge
@@ -57,7 +73,7 @@ Deno.test("a kill at any step leaves a true point in time, and one VM", async (t
     });
   }
 
-  for (const point of SWITCHOVER_POINTS) {
+  for (const point of SWITCHOVER_POINTS.filter(isChosen)) {
     await step(point, async () => {
       await vm.write();
       await sites.killAt(

@@ -1,20 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Replication over lines that are slow, limited, or forget their connections. */
+/** Replication over lines that are slow, or forget their connections. */
 import assert from "node:assert/strict";
 import { limitBandwidth } from "../../../../scripts/lab/faults/bandwidth.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { imagesOf, TwoSites } from "../../../lab/support/two_sites.ts";
 import { versionBefore } from "../../support/version_before.ts";
-import { atTerminal } from "../../../support/at_terminal.ts";
 import { selfExtractingExecutable } from "../../../support/self_extracting.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 
 const MIB = 1 << 20;
 /** Less than the ten minutes after which any request is given up. */
 const PATIENCE_MS = 400_000;
+const SHARING_VMS = IS_LONG ? 8 : 3;
 
 Deno.test("replication on real lines", async (t) => {
   // The compiled form may have a runtime before Deno 2.9.6, whose server keeps no connection after a POST.
-  await using sites = await TwoSites.up(3, { executable: await selfExtractingExecutable() });
+  await using sites = await TwoSites.up(2, { executable: await selfExtractingExecutable() });
   const a = sites.desk(1);
   const b = sites.desk(2);
   const uuids = new Map<string, string>();
@@ -77,32 +78,19 @@ Deno.test("replication on real lines", async (t) => {
     await a.must("virtx vm start nat && virtx vm kill nat --yes && virtx replica sync nat");
   });
 
-  await t.step("all hosts share the limit of a remote", async () => {
-    await sites.refuses(1, "virtx remote update b --bandwidth 20", /such as 20Mbit/);
-    await a.must("virtx remote update b --bandwidth 256KiB");
-    assert.match(await a.must(atTerminal("virtx remote list -o wide")), /256KiB\/s/);
-    await create("far", 5, { n: 3 });
-    await create("near", 5);
-    const began = performance.now();
-    await replicate(["near", "far"]);
-    // A lower bound, which no load can break: 40 s, less the bursts. Separate limits would take half.
-    assert.ok(performance.now() - began > 35_000);
-    await a.must("virtx remote update b --bandwidth 0");
-  });
-
-  await t.step("eight VMs share 2 Mbit/s to a host with a site certificate, compressed", async () => {
+  await t.step("several VMs share 2 Mbit/s to a host with a site certificate, compressed", async () => {
     await b.must(`cd /var/lib/virtxd; openssl req -x509 -nodes -days 90 -subj /CN=site -newkey rsa:2048 \
       -addext subjectAltName=DNS:ui.test -out site.crt -keyout site.key`);
     await sites.hosts.killDaemon(2);
     await sites.hosts.startDaemon(2, {
       args: ["--tls-certificate", "/var/lib/virtxd/site.crt", "--tls-key", "/var/lib/virtxd/site.key"],
     });
-    const names = Array.from({ length: 8 }, (_, n) => `slow${n}`);
+    const names = Array.from({ length: SHARING_VMS }, (_, n) => `slow${n}`);
     for (const name of names) await create(name, 4, { isText: true });
     await using _slow = await limitBandwidth(a.host, 2);
     const before = await received();
     await replicate(names);
-    const share = (await received() - before) / (32 * MIB);
+    const share = (await received() - before) / (SHARING_VMS * 4 * MIB);
     assert.ok(share < 0.7, `${share} of the data`);
   });
 

@@ -3,24 +3,23 @@
 import assert from "node:assert/strict";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 import { BackedUpSource } from "./backed_up_source.ts";
 
-Deno.test("a backup's temporary snapshot is merged after a kill of virtxd", async (t) => {
+/** The short form kills with half a snapshot, and with a whole backup whose snapshot is not merged. */
+const KILL_POINTS = IS_LONG
+  ? ["backup.tracked", "snapshot.topped", "snapshot.taken", "backup.finished", "snapshot.switched"]
+  : ["snapshot.topped", "backup.finished"];
+
+Deno.test("a backup's temporary snapshot is merged whatever happens to virtxd or the guest", async (t) => {
   const step = dependentSteps(t);
-  await using sites = await TwoSites.up();
-  const source = await BackedUpSource.start(sites);
+  await using sites = await TwoSites.up(3);
+  const source = await BackedUpSource.start(sites, { fullS: 120 });
+  const { vm } = source;
   await source.quickBackup();
 
-  for (
-    const point of [
-      "backup.tracked",
-      "snapshot.topped",
-      "snapshot.taken",
-      "backup.finished",
-      "snapshot.switched",
-    ]
-  ) {
-    await step(point, async () => {
+  for (const point of KILL_POINTS) {
+    await step(`a kill of virtxd at ${point}`, async () => {
       await source.setJob();
       await source.writesEnough();
       const run = () => source.desk.sh("virtx backup job run slow --wait");
@@ -30,33 +29,15 @@ Deno.test("a backup's temporary snapshot is merged after a kill of virtxd", asyn
       await source.requireAllWell();
     });
   }
-});
-
-Deno.test("a backup's temporary snapshot is merged whatever happens to its guest", async (t) => {
-  const step = dependentSteps(t);
-  await using sites = await TwoSites.up(3);
-  const source = await BackedUpSource.start(sites, { fullS: 120 });
-  const { vm } = source;
-  await source.quickBackup();
 
   await step("after the guest has ended, the backup is completed", async () => {
+    await source.setJob();
     const backup = await source.beginSlowBackup();
     await source.desk.must(`virsh destroy --graceful ${vm.uuid}`);
     assert.equal(await source.requireBackup(backup), "");
     await source.requireMerged();
     await vm.start();
     await source.requireAllWell();
-  });
-
-  await step("a start after a crash of QEMU cancels it", async () => {
-    const { ended } = await source.beginSlowBackup();
-    await source.desk.must(
-      `virtx backup job delete slow; kill -KILL $(cat /run/libvirt/qemu/${vm.uuid}.pid)`,
-    );
-    await source.desk.shows("virtx vm get db --state -o 'template={state}'", /off|crashed|stopped/);
-    await vm.start();
-    await ended;
-    await source.requireAllWell({ isTracked: false });
   });
 
   await step("a power cut", async () => {

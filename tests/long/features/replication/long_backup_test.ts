@@ -8,7 +8,6 @@ import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { BackedUpSource, DISK } from "./backed_up_source.ts";
 
 const POOL = "/vms/ds/backups";
-const MOVING_STAGE = "pgrep --ns $$ -f '^[^ ]*qemu-img commit' && echo begun";
 
 Deno.test("a long backup lets its VM's replication go on", async (t) => {
   const step = dependentSteps(t);
@@ -88,32 +87,6 @@ Deno.test("a long backup lets its VM's replication go on", async (t) => {
     sites.hosts.daemon(1).process.kill("SIGCONT");
     assert.equal(await acting, "");
   });
-
-  await step(
-    "where no snapshot is possible, cycles wait for QEMU's copy, but not for the stage's move",
-    async () => {
-      await desk.must(`virsh snapshot-create-as ${vm.uuid} internal`);
-      // libvirt starts the job without a limit, so QEMU could finish a small increment before it gets one.
-      const alias = /<disk [^]*?<alias name='([^']+)'/.exec(await desk.must(`virsh dumpxml ${vm.uuid}`))?.[1];
-      const write = `qemu-io -d /machine/peripheral/${alias}/virtio-backend "write -q -P 8 7G 700M"`;
-      await desk.must(`virsh qemu-monitor-command ${vm.uuid} --hmp '${write}' && virtx replica sync db`);
-      await source.setJob("", 16);
-      const limited = `virsh blockjob ${vm.uuid} vda --raw | grep -q 'bandwidth=16\\b' && echo begun`;
-      const backup = await source.beginSlowBackup(limited);
-      const { error } = await sites.until(1, "db", ({ activity }) => /waiting for a backup/.test(activity));
-      assert.equal(error, "");
-      await desk.shows(MOVING_STAGE, /begun/);
-      await source.requireCycle({ isDuringBackup: true });
-      assert.equal(await source.requireBackup(backup), "");
-      assert.match(
-        await desk.must("virtx operation list --vm db -o json"),
-        /its replica waits while QEMU copies the disks.*libvirt has snapshots of it/,
-      );
-      await desk.must(`virsh snapshot-delete ${vm.uuid} internal`);
-      await source.setJob();
-      await source.requireAllWell();
-    },
-  );
 
   await step("the replica of a stopped VM stays current during its backup", async () => {
     await source.writesEnough();

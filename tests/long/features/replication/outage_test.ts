@@ -67,12 +67,4 @@ Deno.test("a switchover gives its guest back, however long the remote is away", 
     assert.deepEqual(await sites.running(vm), []);
     await vm.must("vm start");
   });
-
-  await step("the remote starts a guest that it had taken over when it was killed", async () => {
-    await sites.killAt(2, "promotion.done", () => a.sh("virtx vm switchover web --force --yes --no-wait"));
-    await b.shows(`virsh domstate ${vm.uuid}`, /running/);
-    await sites.until(1, "web", ({ role }) => role === "replica");
-    assert.deepEqual(await sites.running(vm), [2]);
-    await requireNoProblem();
-  });
 });

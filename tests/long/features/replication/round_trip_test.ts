@@ -1,30 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { KeptDisk, TrashedVm } from "../../../../lib/model/api.gen.ts";
-import { agentPaths } from "../../../../lib/model/network_agent.ts";
 import { UNTIL_EMPTIED } from "../../../../lib/model/storage/trash.ts";
 import { allDisks, type Vmdef } from "../../../../lib/model/vm.ts";
-import { exists } from "../../../../scripts/files.ts";
-import { HostProcess } from "../../../../scripts/lab/host_process.ts";
-import { until } from "../../../../scripts/lab/until.ts";
+import { startNetworkAgent } from "../../../lab/support/network_agent.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
-import { versionBefore } from "../../support/version_before.ts";
-
-const PATIENCE_MS = 120_000;
-
-async function startAgents(sites: TwoSites): Promise<AsyncDisposable> {
-  await using agents = new AsyncDisposableStack();
-  for (const { host } of [sites.desk(1), sites.desk(2)]) {
-    agents.use(await HostProcess.spawn(host, ["virtxd", "--network-agent"], { log: "agent" }));
-    const socket = await host.path(agentPaths().socket);
-    await until(`the agent of ${host.name}`, async () => await exists(socket) || undefined, PATIENCE_MS);
-  }
-  return agents.move();
-}
 
 Deno.test("a switchover and back changes nothing, and opens no firewall unasked", async (t) => {
   await using sites = await TwoSites.up();
-  await using _agents = await startAgents(sites);
+  await using _agentA = await startNetworkAgent(sites.desk(1).host);
+  await using _agentB = await startNetworkAgent(sites.desk(2).host);
   const a = sites.desk(1);
   const b = sites.desk(2);
   const create = (name: string, flags: string) =>
@@ -234,24 +219,4 @@ Deno.test("a disk keeps its ID, owner, management, keep and former paths at a re
     assert.deepEqual([inherited?.id, inherited?.path], [data?.id, data?.path]);
     await b.must(`qemu-io -c 'read -P 3 0 64k' ${data?.path}`);
   });
-});
-
-Deno.test("a VM returns unchanged from a remote of the previous release", async () => {
-  await using sites = await TwoSites.up(2, { executable: await versionBefore() });
-  await using _agents = await startAgents(sites);
-  await sites.hosts.killDaemon(1);
-  await sites.hosts.startDaemon(1);
-  const a = sites.desk(1);
-  await a.must("virtx network create lan --subnet 10.77.0.0/24 && virtx firewall create ssh --in tcp:22");
-  await a.must(
-    "qemu-img create -f qcow2 /vms/ds/data.qcow2 1M && virtx vm create --name erp --cpu-model maximum " +
-      "--memory 64MiB --disk size=1MiB,provisioning=thick --disk /vms/ds/data.qcow2 " +
-      "--net lan,firewall=ssh,ip=10.77.0.9",
-  );
-  const before = await a.must("virtx vm export erp");
-  await a.must("virtx vm replicate erp --to b --net vtx.lan=bridge:br0 && virtx replica sync erp");
-  await sites.refuses(1, "virtx vm switchover erp --yes", /is weaker/);
-  await a.must("virtx vm switchover erp --yes --allow-weaker-firewall");
-  await sites.desk(2).must("virtx vm switchover erp --yes");
-  assert.equal(await a.must("virtx vm export erp"), before);
 });

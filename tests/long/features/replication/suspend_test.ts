@@ -10,8 +10,9 @@ const COUNT =
   "(n=0; while :; do n=$((n+1)); echo $n >> /data/count; sync; sleep 1; done) >/dev/null 2>&1 & echo on";
 const GAPS = "awk '$1 != NR { gaps++ } END { print gaps + 0, NR }' /data/count";
 const MOVE = "virtx vm switchover web1 --suspend --yes";
+const SAVED_MEMORIES = "find /vms /var/lib/libvirt -name '*.save' | wc -l";
 
-Deno.test("a guest that keeps writing survives moves with its memory, and all that can go wrong", async (t) => {
+Deno.test("a guest that keeps writing survives a move with its memory, and one that fails", async (t) => {
   const step = dependentSteps(t);
   await using sites = await TwoSites.up();
   const a = sites.desk(1);
@@ -40,7 +41,7 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
     assert.equal(gaps, "0");
     count = Number(lines);
     await sites.desk(n).must("virtx replica sync web1");
-    for (const desk of [a, b]) await desk.shows("find /vms /var/lib/libvirt -name '*.save' | wc -l", /^0/);
+    for (const desk of [a, b]) await desk.shows(SAVED_MEMORIES, /^0/);
   };
 
   await step("it moves with its uptime, its hot-plugged hardware and the right time", async () => {
@@ -60,6 +61,38 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
     await requireAt(2);
     assert.equal(await leftovers(), before);
   });
+});
+
+Deno.test("a suspended guest is resumed at one site, wherever a daemon is killed", async (t) => {
+  const step = dependentSteps(t);
+  await using sites = await TwoSites.up();
+  const a = sites.desk(1);
+  const b = sites.desk(2);
+  const vm = await sites.replicatedVm("web", "--tpm --genid auto");
+  await a.must("virtx remote update b --accept-memory yes");
+  await b.must("virtx remote update a --accept-memory yes");
+  const move = vm.line("vm switchover --suspend --yes");
+  /** The BIOS keeps the last keys in a buffer, which a boot clears. */
+  const keysInMemory = `virsh qemu-monitor-command ${vm.uuid} --hmp 'xp /16hx 0x41e'`;
+  /** The same guest runs at one site with all its writes, and no copy of its memory is left. */
+  const requireAt = async (n: number): Promise<void> => {
+    vm.at = n;
+    await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
+    await sites.until(n, "web", ({ role }) => role === "source");
+    await sites.until(3 - n, "web", ({ role }) => role === "replica");
+    assert.deepEqual(await sites.running(vm), [n]);
+    assert.match(await vm.desk.must(keysInMemory), /0x1071/);
+    await vm.check(`at site ${n}`);
+    await sites.sync(vm);
+    for (const desk of [a, b]) await desk.shows(SAVED_MEMORIES, /^0/);
+  };
+  const killDuringMove = async (killed: number, point: string): Promise<void> => {
+    await vm.write();
+    await sites.killAt(killed, point, () => vm.desk.sh(move));
+  };
+  await a.shows(`virsh send-key ${vm.uuid} KEY_Q; ${keysInMemory}`, /0x1071/);
+  await a.must(move);
+  await requireAt(2);
 
   for (
     const [killed, point] of [
@@ -71,20 +104,20 @@ Deno.test("a guest that keeps writing survives moves with its memory, and all th
     ] as const
   ) {
     await step(`the source resumes it after a kill at ${point}`, async () => {
-      await sites.killAt(killed, point, () => b.sh(MOVE));
+      await killDuringMove(killed, point);
       await requireAt(2);
     });
   }
 
   await step("the remote resumes it after a kill at promotion.raised", async () => {
-    await sites.killAt(1, "promotion.raised", () => b.sh(MOVE));
+    await killDuringMove(1, "promotion.raised");
     await requireAt(1);
   });
 
   await step("it stays at the remote after a kill of the source at switchover.taken", async () => {
-    await sites.killAt(1, "switchover.taken", () => a.sh(MOVE));
+    await killDuringMove(1, "switchover.taken");
     await requireAt(2);
-    assert.match(await b.must("virtx replica verify web1"), /verified/);
+    assert.match(await vm.must("replica verify"), /verified/);
   });
 });
 

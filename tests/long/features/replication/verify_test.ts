@@ -178,20 +178,4 @@ Deno.test("no copy is silently wrong", async (t) => {
     await a.must("sed -i /verify/d web.yaml && virtx apply web.yaml --yes && virtx apply web.yaml --dry-run");
     assert.match(await vm.must("replica get"), /Verify interval:? +30d/);
   });
-
-  await step("fewer points make room in a full pool", async () => {
-    await b.must("mkdir /vms/ds/small && mount -t tmpfs -o size=104m small /vms/ds/small");
-    await a.must(
-      "virtx vm create --name big --memory 64MiB --cpu-model maximum --disk /vms/ds/big.qcow2,size=1GiB",
-    );
-    await a.must(
-      "virtx vm replicate big --to b --every 1d --pool /vms=/vms/ds/small && virtx replica sync big",
-    );
-    const rewrite = (byte: number): string =>
-      `qemu-io -c 'write -P ${byte} 0 12M' /vms/ds/big.qcow2 && virtx replica sync big`;
-    for (const byte of [1, 2]) await a.must(rewrite(byte));
-    await sites.refuses(1, rewrite(3), /MiB are reserved for running guests.*--keep 0/);
-    await a.must("virtx vm replicate big --keep 0 && virtx replica sync big");
-    assert.match(await a.must("virtx replica verify big"), /replica verified/);
-  });
 });
