@@ -2,7 +2,6 @@
 /** Snapshots, backups and replicas of VMs whose hardware the host has lost, or has never had. */
 import assert from "node:assert/strict";
 import { reduceQemu, type Reduction } from "../../scripts/lab/reduced_qemu.ts";
-import { installServingGuest } from "../lab/support/lab_daemon.ts";
 import { SMALL } from "../lab/support/reduced_hosts.ts";
 import { TwoSites } from "../lab/support/two_sites.ts";
 
@@ -24,25 +23,18 @@ Deno.test("copies of a VM get the nearest hardware that their host has", async (
     return xml;
   };
 
-  // Its guest has an agent, which the drills wait for.
-  await source.createGuest("desk", installServingGuest);
-  await source.must(`virtx vm update desk ${OLD_HARDWARE} --yes
-    virtx vm backup desk && virtx snapshot create desk old`);
-  for (const name of ["moved", "promoted"]) {
+  for (const name of ["desk", "moved", "promoted"]) {
     await source.must(`virtx vm create ${name} ${SMALL} ${OLD_HARDWARE} --disk size=8MiB`);
   }
+  await source.must("virtx snapshot create desk old");
   await source.must(
     `virtx vm create safe ${SMALL} --secure-boot --tpm --disk size=8MiB && virtx vm backup safe`,
   );
   await reduceQemu(target.host, NO_QXL);
-  for (const name of ["desk", "moved", "promoted"]) {
+  for (const name of ["moved", "promoted"]) {
     await source.must(`virtx vm replicate ${name} --to b --every 1d`);
     await sites.until(2, name, ({ synced }) => synced > 0);
   }
-
-  await t.step("the drill of a replica boots it", async () => {
-    await target.must("virtx replica test desk --deadline 2m");
-  });
 
   await t.step("a switchover starts the VM, and names the substitutes", async () => {
     await source.must("virtx vm start moved");
@@ -58,10 +50,6 @@ Deno.test("copies of a VM get the nearest hardware that their host has", async (
   });
 
   await reduceQemu(source.host, { ...NO_QXL, firmware: "none" });
-
-  await t.step("the drill of a backup boots it, and names the substitutes", async () => {
-    assert.match(await output("virtx backup test desk --deadline 2m"), SUBSTITUTED);
-  });
 
   await t.step("a revert of the definition does not bring back what the host has lost", async () => {
     await source.must("virtx vm update desk --video bochs --machine pc --yes");

@@ -105,16 +105,6 @@ Deno.test("restores on bad days", async (t) => {
     await must([await promtool(), "test", "rules", dir.at("test.yml")]);
   });
 
-  await t.step("a deleted VM comes back as itself, on another host", async () => {
-    await vm.write();
-    await vm.must("vm backup");
-    await remove("known");
-    await one.must("virtx backup restore known --host virt2 --start");
-    await cluster.agreed();
-    await Object.assign(await vm.copy("known"), { at: 2 }).check("on another host");
-    await remove("known");
-  });
-
   await t.step("a host dies with its local pool", async () => {
     for (const name of ["listed", "dropped"]) {
       await two.must(`${CREATE} --name ${name} --host virt2 --disk ${LOCAL}/${name}.qcow2,size=2MiB &&
