@@ -306,6 +306,17 @@ static u32 lastNumber(void) {
   }
 }
 
+/* An unused DMA page register, which the test reads and writes through QEMU's monitor. */
+#define HOLD_PORT 0x81
+#define ASKED_TO_HOLD 0x5a
+#define HOLDING 0x5b
+
+static void holdIfAsked(void) {
+  if (in8(HOLD_PORT) != ASKED_TO_HOLD) return;
+  out8(HOLD_PORT, HOLDING);
+  while (in8(HOLD_PORT) == HOLDING) sleepOneTick();
+}
+
 void _start(void) {
   clear(0x9000, 16);
   startTimer();
@@ -317,6 +328,7 @@ void _start(void) {
 
   for (u32 number = lastNumber();; number++) {
     ACKNOWLEDGED = number;
+    holdIfAsked();
     AT(u32, DATA) = number + 1;
     for (int at = 0; at < diskCount; at++) {
       require(&disks[at], WRITE, (number + 1) * CLUSTER_SECTORS);

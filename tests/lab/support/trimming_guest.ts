@@ -76,3 +76,11 @@ export async function countersOf(
   assert.equal(found, targets.length, "the disks that the guest has found");
   return { trimmed, failed };
 }
+
+/** Has the guest send no requests until this is disposed. Its VM goes on running. See `holdIfAsked`. */
+export async function holdRequests({ desk, uuid }: NumberingGuest): Promise<AsyncDisposable> {
+  const monitor = (command: string): string => `virsh qemu-monitor-command ${uuid} --hmp '${command}'`;
+  await desk.must(monitor("o /b 0x81 0x5a"));
+  await desk.shows(monitor("i /b 0x81"), /= 0x5b/);
+  return { [Symbol.asyncDispose]: async () => void await desk.must(monitor("o /b 0x81 0")) };
+}

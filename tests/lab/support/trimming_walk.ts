@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import { dependentSteps } from "../../support/dependent_steps.ts";
 import type { CliHost } from "./cli_host.ts";
 import type { NumberingGuest } from "./numbering_guest.ts";
-import { BUSES, countersOf, createTrimmingGuest, LSI } from "./trimming_guest.ts";
+import { BUSES, countersOf, createTrimmingGuest, holdRequests, LSI } from "./trimming_guest.ts";
 import { LOCAL_POOL, writingLab } from "./writing_lab.ts";
 
 /** It is another program than virtxd. `read` is a sleep that starts no process. */
@@ -110,12 +110,14 @@ export async function trimmingWalk(t: Deno.TestContext, { isShort }: { isShort: 
     const growth = BUSES.map((_, at) => `--disk ${LOCAL_POOL}/restless-${at}.qcow2,size=${GROWN_MIB}MiB`);
     await job("growth on virtio-blk", `virtx vm update restless ${growth[0]}`);
     // In a QEMU before 8.1, a request that is in flight while a SCSI disk grows clears the unit attention.
-    await job(
-      "growth on SCSI",
-      `virtx vm pause restless; virtx vm update restless ${
-        growth.slice(1, 3).join(" ")
-      }; virtx vm resume restless`,
-    );
+    await step("growth on SCSI", () =>
+      watching(guest, async () => {
+        {
+          await using _held = await holdRequests(guest);
+          await guest.desk.must(`virtx vm update restless ${growth.slice(1, 3).join(" ")}`);
+        }
+        await guest.check();
+      }));
     await step("the disks have grown, and a SCSI disk rejects one request to announce that", async () => {
       for (const target of guest.targets.slice(0, 3)) {
         const sizes = await guest.desk.must(`virsh domblkinfo ${guest.uuid} ${target}`);
