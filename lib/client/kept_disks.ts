@@ -1,16 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { KeptDiskSource } from "../model/definition/kept_disks.ts";
-import { VirtxError } from "../model/error.ts";
 import type { Cluster } from "./cluster.ts";
 
 /** The kept disks of a cluster, for the definition of a new VM. */
 export function keptDisksOf(cluster: Cluster): KeptDiskSource {
-  return {
-    pair: (body) =>
-      cluster.call("POST /kept-disks/pairing", { body }).catch((error) => {
-        if (error instanceof VirtxError && error.code === "not_found") return undefined;
-        throw error;
-      }),
-    list: async () => (await cluster.call("GET /kept-disks")).items,
-  };
+  return (body) => cluster.call("POST /kept-disks/pairing", { body });
 }

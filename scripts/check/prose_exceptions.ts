@@ -4,7 +4,6 @@
 /** These read texts that have no fields. */
 export const PLAIN_TEXTS: readonly string[] = [
   "lib/model/plain_texts.ts",
-  "lib/model/remedies/prose_commands.ts",
   "lib/model/quoted_text.ts",
   "lib/api/privacy/undeclared_terms.ts",
 ];

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** No text that the web UI can show sends its user to a shell, unless a reason stands here. */
 import assert from "node:assert/strict";
-import { withProseCommands } from "../../lib/model/remedies/prose_commands.ts";
+import { withProseCommands } from "./prose_commands.ts";
 import { existsSync, globSync } from "node:fs";
 import { Message } from "../../lib/model/message.ts";
 import { suggestionsIn } from "../../lib/model/remedies/suggestions.ts";
@@ -18,7 +18,7 @@ interface SourceText {
 export const WEB = /^lib\/(page|features\/\w+\/web)\//;
 /** Their texts are for terminals, the daemon's log and the API's reference. */
 export const NOT_FOR_WEB = new RegExp(
-  "/(cli|client|doctor|setup|uninstall|recovery|serve|docs|opentofu)[/.]|/(error_codes|flag_labels|remedies|suggestions|prose_commands|remedies/actions)\\.ts|" +
+  "/(cli|client|doctor|setup|uninstall|recovery|serve|docs|opentofu)[/.]|/(error_codes|flag_labels|remedies|suggestions|remedies/actions)\\.ts|" +
     "/daemon/(settings|credentials|cluster|served_api|local_host)\\.ts|/remedies/controls|/live/recalled",
 );
 

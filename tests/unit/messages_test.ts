@@ -7,7 +7,7 @@ import { fieldLabel, labelledMessage } from "../../lib/cli/core/field_labels.ts"
 import { withDerivedVerbs } from "../../lib/cli/parse/derived_verbs.ts";
 import { findCommand } from "../../lib/cli/parse/synonyms.ts";
 import { invalidRequest } from "../../lib/http/body.ts";
-import { commandsInProse, withProseCommands } from "../../lib/model/remedies/prose_commands.ts";
+import { commandsInProse, withProseCommands } from "../support/prose_commands.ts";
 import { suggestionsIn } from "../../lib/model/remedies/suggestions.ts";
 import { ROOT } from "../../scripts/paths.ts";
 import { CATALOGUE } from "../support/cli_catalogue.ts";

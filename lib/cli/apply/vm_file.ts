@@ -12,7 +12,7 @@ import { type Fields, isAwaited, type Site } from "./kind.ts";
 import { newPools } from "./storage.ts";
 import type { KeptDisk } from "../../model/api.gen.ts";
 import { keptDisksOf } from "../../client/kept_disks.ts";
-import { askForKeptDisks, disksLeftBy } from "../../model/definition/kept_disks.ts";
+import { askForKeptDisks } from "../../model/definition/kept_disks.ts";
 
 /** Stands for the size of an image until it is added. */
 export const UNKNOWN_MIB = 1;
@@ -33,7 +33,6 @@ export class VmFiles {
   readonly #site: Site;
   readonly #library: Library;
   readonly #later: Pick<Library, "images">;
-  readonly #kept = once(async () => (await this.#site.cluster.call("GET /kept-disks")).items);
 
   constructor(site: Site) {
     this.#site = site;
@@ -72,13 +71,7 @@ export class VmFiles {
 
   async #keptFor(def: Vmdef): Promise<readonly KeptDisk[]> {
     const { cluster, replaced, warn } = this.#site;
-    const predecessor = replaced?.vm;
-    const source = {
-      ...keptDisksOf(cluster),
-      list:
-        async () => [...await this.#kept(), ...predecessor ? disksLeftBy(predecessor, predecessor.def) : []],
-    };
-    const { items, notes } = await askForKeptDisks(def, source, predecessor?.uuid);
+    const { items, notes } = await askForKeptDisks(def, keptDisksOf(cluster), replaced?.vm?.uuid);
     for (const note of notes) warn(`vm/${def.name}: ${note}`);
     return items;
   }

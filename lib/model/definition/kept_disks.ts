@@ -11,7 +11,6 @@ import { stackOf } from "../stack.ts";
 import { allDisks, type Disk, isProvisioned, outlivesVm, type Vmdef } from "../vm.ts";
 import { formatSize } from "../sizes.ts";
 import { withFreeNumbers } from "./free_paths.ts";
-import { pairKeptDisks } from "./kept_pairing.ts";
 import { quoteIfNeeded } from "../../std/quote.ts";
 
 export interface Handover {
@@ -22,12 +21,8 @@ export interface Handover {
   readonly disks: readonly (KeptDisk & { readonly wantedMiB: number })[];
 }
 
-/** How a client reaches its host. */
-export interface KeptDiskSource {
-  /** Undefined if the host has no such route. */
-  pair(request: KeptDiskRequest): Promise<KeptDiskPairing | undefined>;
-  list(): Promise<readonly KeptDisk[]>;
-}
+/** How a client asks its host. */
+export type KeptDiskSource = (request: KeptDiskRequest) => Promise<KeptDiskPairing>;
 
 /** Whether a new disk gives way to a kept one. A clone or a restore asks for other data. */
 export function awaitsKeptDisk(disk: Disk): boolean {
@@ -46,8 +41,7 @@ export async function askForKeptDisks(
   const { name, custom } = def;
   const labels = allDisks(def).filter(awaitsKeptDisk).flatMap(({ label }) => label || []);
   if (labels.length === 0) return { items: [], notes: [] };
-  return await source.pair({ name, custom, labels, ...replaces && { replaces } }) ??
-    pairKeptDisks({ name, stack: stackOf(name, custom) ?? "", teams: [], labels }, await source.list());
+  return await source({ name, custom, labels, ...replaces && { replaces } });
 }
 
 /** @param paired at most one for each name of a disk @throws VirtxError conflict: one is too large */

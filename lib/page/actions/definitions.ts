@@ -85,10 +85,10 @@ export async function advise(
   { vmdef: wanted, ova, ...rest }: VmCreateOptions,
   signal: AbortSignal = new AbortController().signal,
 ): Promise<Advice> {
-  const { def: vmdef, host: withDisks, notes } = await withKeptDisks(wanted, {
-    pair: (body) => ask("POST /kept-disks/pairing", { body, signal }),
-    list: async () => (await ask("GET /kept-disks", { signal })).items,
-  });
+  const { def: vmdef, host: withDisks, notes } = await withKeptDisks(
+    wanted,
+    (body) => ask("POST /kept-disks/pairing", { body, signal }),
+  );
   const noted = (verdict: DefinitionVerdict): DefinitionVerdict => ({
     ...verdict,
     warnings: [...notes.map((message) => ({ field: "vmdef.disks", message })), ...verdict.warnings],

@@ -2,14 +2,14 @@
 /** The rules for a VM that gets other firmware or an OS profile. */
 import { hasVarstore, variablesFile } from "../../domain_xml/copies/variables.ts";
 import { BITLOCKER_WARNING, changesFirmware } from "../../model/definition/firmware.ts";
-import { profileOf, windowsWarnings } from "../../model/definition/os_profile.ts";
+import { windowsWarnings } from "../../model/definition/os_profile.ts";
 import { withKeptSettings } from "../../model/definition/settings.ts";
-import { DiskBus, Firmware } from "../../model/enums.ts";
+import { Firmware } from "../../model/enums.ts";
 import { type FieldIssue, fieldIssue, safeIssues } from "../../model/error.ts";
 import { safe } from "../../model/message.ts";
 import { variablesPath } from "../../model/paths.ts";
-import { isSkipped, restoredFrom } from "../../model/storage/backup.ts";
-import { allDisks, isWritten, outlivesVm, type Vmdef } from "../../model/vm.ts";
+import { restoredFrom } from "../../model/storage/backup.ts";
+import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import type { ChangePlan } from "./change_plan.ts";
@@ -17,76 +17,12 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { SecureBootParts } from "./secure_boot.ts";
 
-/** The names of the hosts that lack a capability. */
-export type HostsWithout = (capability: string) => readonly string[];
-
-interface GatedSetting {
-  readonly field: string;
-  readonly what: string;
-  readonly capability: string;
-  readonly isIn: (def: Vmdef) => boolean;
-}
-
-const GATED_SETTINGS: readonly GatedSetting[] = [
-  {
-    field: "disks",
-    what: "a disk with keep",
-    capability: "kept_disks",
-    isIn: (def) => allDisks(def).some(outlivesVm),
-  },
-  {
-    field: "bus",
-    what: "a disk on ide",
-    capability: "ide_disks",
-    isIn: (def) => allDisks(def).some(({ bus }) => bus === DiskBus.ide),
-  },
-];
-
 /** The fields of {@link guestWarnings}. */
 export const GUEST_FIELDS: readonly string[] = ["vmdef.os", "vmdef.firmware"];
 
 /** Loads the certificates and the parser, which only VMs with UEFI need. */
 export function secureBoot(): Promise<typeof import("./secure_boot.ts")> {
   return import("./secure_boot.ts");
-}
-
-/** Older hosts could neither recover such a change nor restore such a VM. */
-export function awaitedUpgrade(
-  hostsWithout: HostsWithout | undefined,
-  what: string,
-  capability: string = "guest_firmware",
-): string | undefined {
-  const [host] = hostsWithout?.(capability) ?? [];
-  return host && `${what} needs all hosts upgraded, and "${host}" is not`;
-}
-
-/** The settings of a definition that older hosts would ignore. */
-export function neededCapabilities(def: Vmdef): readonly GatedSetting[] {
-  return GATED_SETTINGS.filter(({ isIn }) => isIn(def));
-}
-
-/** @param hasExisted whether it is a clone or an import */
-export function upgradeObstacles(
-  hostsWithout: HostsWithout | undefined,
-  def: Vmdef,
-  old: Vmdef | undefined,
-  hasExisted: boolean = false,
-): readonly DefinitionObstacle[] {
-  if (restoredFrom(def)) return [];
-  // Older hosts run a VM with threads, so one that has them stays movable. They only cannot restore it.
-  const gainsThreads = def.cpudef.threads > 1 && (old?.cpudef.threads ?? 1) === 1 && !hasExisted;
-  const gainsSkip = allDisks(def).some(isSkipped) && !(old && allDisks(old).some(isSkipped)) && !hasExisted;
-  const added = neededCapabilities(def).filter(({ isIn }) => !old || !isIn(old));
-  return obstacles({
-    os: profileOf(def.os) && def.os !== old?.os && awaitedUpgrade(hostsWithout, `the OS ${def.os}`),
-    firmware: old && changesFirmware(def, old) && awaitedUpgrade(hostsWithout, "a change of firmware"),
-    "cpudef.threads": gainsThreads &&
-      awaitedUpgrade(hostsWithout, "more than one thread per core", "cpu_threads"),
-    skip_backup: gainsSkip && awaitedUpgrade(hostsWithout, "a disk with skip-backup", "skip_backup"),
-    ...Object.fromEntries(
-      added.map(({ field, what, capability }) => [field, awaitedUpgrade(hostsWithout, what, capability)]),
-    ),
-  });
 }
 
 /** For an update that is no undo. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { withProseCommands } from "../../../lib/model/remedies/prose_commands.ts";
+import { withProseCommands } from "../../support/prose_commands.ts";
 import { type Message, type MessageLike, msg } from "../../../lib/model/message.ts";
 import * as fc from "fast-check";
 import {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { PROBLEM_CODES, type ProblemCode } from "../../../lib/model/problem_codes.ts";
-import { withProseCommands } from "../../../lib/model/remedies/prose_commands.ts";
+import { withProseCommands } from "../../support/prose_commands.ts";
 import { suggestionsIn } from "../../../lib/model/remedies/suggestions.ts";
 import { ROOT } from "../../../scripts/paths.ts";
 

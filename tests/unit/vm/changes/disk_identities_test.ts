@@ -2,7 +2,6 @@
 /** A disk keeps its ID, owner, management and `keep`, whatever happens to its file. */
 import assert from "node:assert/strict";
 import { ApiClient } from "../../../../lib/http/client.ts";
-import { askForKeptDisks } from "../../../../lib/model/definition/kept_disks.ts";
 import { DiskManagement, DiskProvisioning } from "../../../../lib/model/enums.ts";
 import { allDisks, type Disk, type Vmdef } from "../../../../lib/model/vm.ts";
 import { run } from "../../../../scripts/command.ts";
@@ -15,7 +14,7 @@ const DATA = "--disk name=data,size=2MiB,keep=yes";
 Deno.test("the identity of a disk", async (t) => {
   await using daemon = await SecuredDaemon.start();
   using api = new ApiClient({ address: `unix:${daemon.socket}` });
-  const { virtx, names, apply, signIn } = applying(daemon);
+  const { virtx, apply, signIn } = applying(daemon);
   const said = async (line: string, code = 0) => Object.values(await virtx(line, code)).join("");
   const json = async (line: string) => JSON.parse((await virtx(`${line} -o json`)).stdout);
   const routeOf = async (name: string) => `/vms/${(await json(`vm get ${name}`)).uuid}`;
@@ -247,14 +246,5 @@ Deno.test("the identity of a disk", async (t) => {
     await virtx("vm update other --remove-disk /vms/ds/lent.qcow2");
     assert.match(await said("trash restore lender"), /has been used by VM "other" since/);
     assert.equal((await lastDisk("lender")).path, "/vms/ds/lent.qcow2");
-  });
-
-  await t.step("a client pairs from the list if its host is too old to", async () => {
-    const [disk] = await json("storage kept");
-    const def = { ...await defOf("logs"), name: disk.name };
-    const list = () => Promise.resolve([{ ...disk, teams: undefined, since: undefined }]);
-    const { items } = await askForKeptDisks(def, { pair: () => Promise.resolve(undefined), list });
-    assert.deepEqual(items.map(({ path }) => path), [disk.path]);
-    assert.match(await names("storage kept"), new RegExp(disk.path));
   });
 });

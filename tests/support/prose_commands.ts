@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Finds the commands in a text that declares none. The tests of messages search the source with it. */
-import { Message, type MessageCommand, type MessageLike } from "../message.ts";
-import { REMEDY_ACTIONS } from "./actions.ts";
-import { quotedIn } from "../quoted_text.ts";
+import { Message, type MessageCommand, type MessageLike } from "../../lib/model/message.ts";
+import { REMEDY_ACTIONS } from "../../lib/model/remedies/actions.ts";
+import { quotedIn } from "../../lib/model/quoted_text.ts";
 
 /** The words with which a sentence goes on after a command. */
 const PROSE: readonly string[] =
