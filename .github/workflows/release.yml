@@ -33,8 +33,12 @@ jobs:
         - /var/tmp
         - /var/lib/virtxd-lab
     steps:
-      - name: Install Node and git
-        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git nodejs npm
+      - name: Install git and what Node needs
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates git libatomic1
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
+          package-manager-cache: false
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the tests build earlier releases
@@ -66,8 +70,12 @@ jobs:
     container:
       image: debian:12
     steps:
-      - name: Install Node, git and the GitHub CLI
-        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates gh git nodejs npm
+      - name: Install git, the GitHub CLI and what Node needs
+        run: apt-get update && apt-get install --yes --no-install-recommends ca-certificates gh git libatomic1
+      - uses: actions/setup-node@v7
+        with:
+          node-version: "26"
+          package-manager-cache: false
       - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # to tell which tests have passed since the previous release

@@ -56,8 +56,7 @@ export async function buildNpm(work: string, destination: string, registryName?:
     ...registryName === undefined && { private: true },
     type: "module",
     bin: { virtx: "bin/virtx.cjs" },
-    // Debian 12 has Node 18, and pipelines that run released clients on it must keep working.
-    engines: { node: ">=18" },
+    engines: { node: ">=26" },
     optionalDependencies: Object.fromEntries(RUNTIMES.map((name) => [`@deno/${name}`, Deno.version.deno])),
   });
   const tarball = `${destination}/${NPM_NAME}`;
