@@ -4,9 +4,8 @@ import { ApiClient, type Reply, type RequestOptions } from "../http/client.ts";
 import { effectsIn } from "../http/effects.ts";
 import type { Effect } from "../model/effect.ts";
 import { HEADERS, WAIT_IF_BUSY } from "../http/headers.ts";
-import { neverSent } from "../http/transport.ts";
 import { VirtxError } from "../model/error.ts";
-import { NO_HTTP, NOT_TRUSTED, reasonOf, systemCode } from "../posix/reason.ts";
+import { isConnectFailure, NO_HTTP, NOT_TRUSTED, reasonOf, systemCode } from "../posix/reason.ts";
 import { delay } from "../std/delay.ts";
 import { type Credentials, withToken } from "./credentials.ts";
 import { shortEndpoint } from "./endpoint.ts";
@@ -245,7 +244,7 @@ export class Server implements Disposable {
         const isUnreachable = error instanceof VirtxError && error.kind === "unreachable";
         if (!isUnreachable || error instanceof AnswerError) throw error;
         const mayRepeat = typeof repeatable === "function" ? repeatable() : repeatable;
-        if (!neverSent(error) && !mayRepeat) throw error;
+        if (!isConnectFailure(error) && !mayRepeat) throw error;
         failures.push({ endpoint: this.#o.endpoints[at] ?? "", error });
       }
     }

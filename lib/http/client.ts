@@ -65,9 +65,11 @@ export class ApiClient implements Disposable {
       stream,
       timeoutMs: options.timeoutMs ?? this.#o.timeoutMs ?? TIMEOUT_MS,
     };
-    return await this.#transport.exchangeText(outgoing, ({ text, ...answer }) => {
-      if (answer.status >= 300 && answer.status !== 304) throw toError(answer, text);
-      return { ...answer, body: text === "" ? undefined : JSON.parse(text) };
+    return await this.#transport.exchange(outgoing, async (response) => {
+      const { status, headers } = response;
+      const text = await response.text();
+      if (status >= 300 && status !== 304) throw toError(response, text);
+      return { status, headers, body: text === "" ? undefined : JSON.parse(text) };
     });
   }
 

@@ -1,9 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { type MessageLike, msg } from "../model/message.ts";
-import { isConnectFailure, reasonOf } from "../posix/reason.ts";
+import { reasonOf } from "../posix/reason.ts";
 import { getWithBody } from "./get_with_body.ts";
-import { NotConnected, requestOnSocket, type TextAnswer } from "./socket_request.ts";
 
 /** A request to a server. */
 export interface Outgoing {
@@ -34,8 +33,7 @@ const IDLE_MS = 60_000;
  * Sends HTTP requests over connections that are reused, with deadlines, and with VirtxErrors for failures.
  */
 export class Transport implements Disposable {
-  /** For a unix socket it is only made when a stream needs it. */
-  #client: Deno.HttpClient | undefined;
+  readonly #client: Deno.HttpClient;
   readonly #options: Deno.CreateHttpClientOptions;
   /** HTTP/2 takes nearly twice the CPU time for bulk data. */
   #bulk: Deno.HttpClient | undefined;
@@ -67,11 +65,11 @@ export class Transport implements Disposable {
       ...identity,
       ...(socket !== undefined && { proxy: { transport: "unix", path: socket } }),
     };
-    if (socket === undefined) this.#client = Deno.createHttpClient(this.#options);
+    this.#client = Deno.createHttpClient(this.#options);
   }
 
   [Symbol.dispose](): void {
-    this.#client?.close();
+    this.#client.close();
     this.#bulk?.close();
   }
 
@@ -81,19 +79,6 @@ export class Transport implements Disposable {
    */
   async exchange<T>(request: Outgoing, read: (response: Response) => Promise<T>): Promise<T> {
     return await exchange(request, (signal) => this.#send(request, signal), read);
-  }
-
-  /** {@link exchange} for an answer that is text. @param use gets the whole answer */
-  async exchangeText<T>(request: Outgoing, use: (answer: TextAnswer) => T): Promise<T> {
-    const socket = this.#socket;
-    const { body, stream } = request;
-    if (socket === undefined || stream || body instanceof Uint8Array || request.method === "GET" && body) {
-      return await this.exchange(request, async (response) => {
-        const { status, headers } = response;
-        return use({ status, headers, text: await response.text() });
-      });
-    }
-    return await exchange(request, (signal) => requestOnSocket(socket, { ...request, body }, signal), use);
   }
 
   async #send({ method, url, headers, body, stream }: Outgoing, signal: AbortSignal): Promise<Response> {
@@ -106,7 +91,7 @@ export class Transport implements Disposable {
       signal,
       client: stream
         ? this.#bulk ??= Deno.createHttpClient({ ...this.#options, http2: false })
-        : this.#client ??= Deno.createHttpClient(this.#options),
+        : this.#client,
       redirect: "manual",
       body: stream ?? body ?? null,
     });
@@ -147,12 +132,4 @@ export async function exchange<T, Answer = Response>(
     if (timer !== undefined) clearTimeout(timer);
     signal?.removeEventListener("abort", abort);
   }
-}
-
-/** Whether the connection failed, so that the request certainly did not reach the server. */
-export function neverSent(error: unknown): boolean {
-  for (let at = error; at instanceof Error; at = at.cause) {
-    if (at instanceof NotConnected) return true;
-  }
-  return isConnectFailure(error);
 }

@@ -1,14 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import * as fc from "fast-check";
 import { ApiClient } from "../../../lib/http/client.ts";
-import { requestOnSocket } from "../../../lib/http/socket_request.ts";
-import { neverSent } from "../../../lib/http/transport.ts";
+import { isConnectFailure } from "../../../lib/posix/reason.ts";
 import { writeAll } from "../../../lib/std/bytes.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 const encode = (text: string) => new TextEncoder().encode(text);
-const GET = { method: "GET", url: "http://localhost/vms", headers: new Headers() };
 
 /** Runs a client while a server answers its connection with these pieces, and hangs up. */
 async function answered<T>(pieces: readonly Uint8Array[], ask: (socket: string) => Promise<T>): Promise<T> {
@@ -26,9 +23,7 @@ async function answered<T>(pieces: readonly Uint8Array[], ask: (socket: string) 
   }
 }
 
-const get = (socket: string) => requestOnSocket(socket, GET, new AbortController().signal);
-
-Deno.test("a request over a unix socket arrives as fetch would send it", async () => {
+Deno.test("a request over a unix socket arrives whole", async () => {
   await using dir = await TempDir.create();
   const path = dir.at("api.sock");
   await using _server = Deno.serve({ path, onListen() {} }, async (request) => {
@@ -45,29 +40,11 @@ Deno.test("a request over a unix socket arrives as fetch would send it", async (
   assert.deepEqual([empty.status, empty.headers.get("etag"), empty.body], [204, '"1"', undefined]);
 });
 
-Deno.test("an answer is read however it is framed and split, and never in part", async () => {
-  const framings = fc.constantFrom("length", "chunks");
-  const texts = fc.string({ unit: "grapheme", minLength: 1 });
-  const property = fc.property(texts, framings, fc.nat(), async (text, framing, cut) => {
-    const { length } = encode(text);
-    const rest = framing === "length"
-      ? `Content-Length: ${2 * length}\r\n\r\n${text}${text}`
-      : `Transfer-Encoding: chunked\r\n\r\n${`${length.toString(16)};a=b\r\n${text}\r\n`.repeat(2)}0\r\n`;
-    const bytes = encode(`HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 200 OK\r\n${rest}`);
-    const first = bytes.subarray(0, cut % bytes.length);
-    const answer = await answered([first, bytes.subarray(first.length)], get);
-    assert.equal(answer.text, new TextDecoder().decode(encode(text + text)));
-    await assert.rejects(answered([first], get), /unexpected end of file/);
-  });
-  await fc.assert(property, { seed: 1, numRuns: 40 });
-  assert.equal((await answered([encode("HTTP/1.0 200 OK\r\n\r\nall")], get)).text, "all");
-});
-
 Deno.test("failures on a unix socket say whether the request may have arrived", async () => {
   const failure = async (socket: string) => {
     using client = new ApiClient({ address: `unix:${socket}` });
     const error = await client.request("POST", "/vms", {}).catch((error) => error);
-    return [error.kind, error.message.split(": ").at(-1), neverSent(error)];
+    return [error.kind, error.message.split(": ").at(-1), isConnectFailure(error)];
   };
   await using dir = await TempDir.create();
   assert.deepEqual(await failure(dir.at("none.sock")), ["unreachable", "there is no such file", true]);
@@ -75,6 +52,7 @@ Deno.test("failures on a unix socket say whether the request may have arrived", 
   for (
     const [answer = "", reason] of [
       ["", "the server hung up"],
+      [`${head}content-length: 9\r\n\r\n{}`, "the server hung up"],
       ["SSH-2.0\r\n", "it does not speak HTTP"],
       [`${head}no header\r\n\r\n`, "it does not speak HTTP"],
       [`${head}content-length: -1\r\n\r\n`, "it does not speak HTTP"],
