@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { AnswerOf, Route } from "../../client/routes.ts";
 import type { HostFigures } from "../../model/api.gen.ts";
-import { forEachConcurrently } from "../../std/concurrently.ts";
 import { useAnswer } from "./answers.ts";
 import { ask } from "./api.ts";
 import { cluster } from "./store.ts";
@@ -31,6 +30,8 @@ function useOfHosts<R extends Route & `GET /hosts/{uuid}/${string}`>(
   const asked = [...new Set(hosts)].filter((host) => cluster.answers(host)).sort();
   const { value } = useAnswer(asked, async (ended) => {
     const answers = new Map<string, AnswerOf<R> | undefined>();
+    // Loaded on demand, to keep the first screen small.
+    const { forEachConcurrently } = await import("../../std/concurrently.ts");
     await forEachConcurrently(PARALLEL, asked, async (host) => {
       const signal = AbortSignal.any([ended, AbortSignal.timeout(PATIENCE_MS)]);
       const answer = ask<Route>(route, { uuid: host, signal }) as Promise<AnswerOf<R>>;
