@@ -5,10 +5,9 @@ import { Hono } from "hono";
 import type * as z from "zod";
 import { recordingEdits } from "./audit_details.ts";
 import { type RiskOf, withDryRun } from "./dry_run.ts";
-import { type BodyReader, NO_BODY } from "../../http/body.ts";
+import type { BodyReader } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
-import { UUID_PATTERN } from "../../wire/fields.ts";
 import type { PrivacyGuard } from "./privacy_guard.ts";
 import type { Auditing } from "./auditing.ts";
 import { authorize } from "./authorization.ts";
@@ -20,7 +19,6 @@ import type { Exchange } from "./exchange.ts";
 import { KnownPaths } from "./known_paths.ts";
 import { onStorage } from "./on_storage.ts";
 import type { Access, Input, Operation, OperationHandler } from "./operation.ts";
-import { NO_QUERY } from "./query.ts";
 import type { Rights } from "./rights.ts";
 import type { Routing } from "./routing.ts";
 import { serveOperation } from "./serve_operation.ts";
@@ -34,13 +32,6 @@ interface Environment {
   Bindings: Exchange;
 }
 
-/** An operation that is found without the router; see {@link Operation.hot}. */
-interface HotPath {
-  /** Matches the whole URL. Its group is the UUID. */
-  readonly pattern: RegExp;
-  readonly answer: (uuid: string, exchange: Exchange) => Response | Promise<Response>;
-}
-
 /**
  * Finds the operation for each request, and describes all of them. Requests are not checked by Hono's
  * validators, so that one answer names every field at fault, and so that a plain GET stays synchronous.
@@ -52,7 +43,6 @@ export class Endpoints {
   /** Make the parts of the OpenAPI document when it is requested: they take much memory, and few read it. */
   readonly #descriptions: (() => RouteConfig)[] = [];
   readonly #paths = new KnownPaths();
-  readonly #hot: HotPath[] = [];
   readonly #routing: Routing;
   readonly #vmHosts: VmHosts;
   readonly #guard: TokenGuard;
@@ -117,7 +107,6 @@ export class Endpoints {
         return serveOperation(operation, scoped, c.env, c.req.param(), this.#bodies);
       },
     );
-    if (operation.hot) this.#hot.push(this.#hotPath(operation, this.#scoped(operation, handler)));
   }
 
   /** For handlers that need the shared storage, see {@link onStorage}. */
@@ -218,12 +207,6 @@ export class Endpoints {
   fetch(exchange: Exchange): Response | Promise<Response> {
     const { request } = exchange;
     if (request.method === "HEAD") return this.#head(exchange);
-    if (request.method === "GET") {
-      for (const { pattern, answer } of this.#hot) {
-        const uuid = pattern.exec(request.url)?.[1];
-        if (uuid !== undefined) return answer(uuid, exchange);
-      }
-    }
     return this.#app.fetch(request, exchange);
   }
 
@@ -244,24 +227,5 @@ export class Endpoints {
   /** All operations that were added, described for the OpenAPI document. */
   described(): RouteConfig[] {
     return this.#descriptions.map((describe) => describe());
-  }
-
-  #hotPath<Query extends z.ZodObject, Body extends z.ZodType>(
-    operation: Operation<Query, Body>,
-    handler: OperationHandler<Query, Body>,
-  ): HotPath {
-    const path = operation.path.replace("{uuid}", `(${UUID_PATTERN.slice(1, -1)})`);
-    return {
-      pattern: new RegExp(`^https?://[^/]+${path}$`),
-      answer: (uuid, exchange) => {
-        this.#admit(operation, exchange);
-        const nothing = {
-          query: NO_QUERY as z.output<Query>,
-          body: undefined as z.output<Body>,
-          bytes: NO_BODY.bytes,
-        };
-        return handler({ uuid, name: "", ...nothing, request: exchange.request, exchange });
-      },
-    };
   }
 }

@@ -63,11 +63,6 @@ export interface Operation<Query extends z.ZodObject, Body extends z.ZodType> {
   readonly streams?: boolean;
   /** Successful answers by status. */
   readonly answers: Readonly<Record<number, Answer>>;
-  /**
-   * Whether a GET skips the router if its path matches exactly. For operations that are called so often that
-   * this counts.
-   */
-  readonly hot?: boolean;
   /** Set if it changes nothing although its method is not GET. It is then logged like a read. */
   readonly readsOnly?: boolean;
   /**

@@ -102,7 +102,6 @@ export function addInventoryOperations(
     tag: "VMs",
     summary: "Get the run state of a VM, and its host",
     description: "Any host answers from memory.",
-    hot: true,
     answers: { 200: { description: "State and host", schema: VmRunstateSchema } },
   }, ({ uuid, exchange }) => {
     const vm = inventory.vm(uuid);
