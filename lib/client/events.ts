@@ -110,7 +110,7 @@ class Callbacks {
 
 /**
  * Splits a stream into events.
- * @param onId is called with the latest id, also for comments, which have no event
+ * @param onId is called with the latest id, also for heartbeats, which have no event
  */
 export async function* readEvents(
   body: ReadableStream<Uint8Array>,

@@ -1,52 +1,43 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { createParser } from "eventsource-parser";
 import { VirtxError } from "../model/error.ts";
 
-/** A block of a stream of Server-Sent Events (WHATWG HTML §9.2.6). */
+/** A block of a stream of Server-Sent Events (WHATWG HTML §9.2.6) that has data or an id. */
 export interface ServerSentEvent {
   /** "message" by default. */
   readonly name: string;
-  /** Undefined if the block is no event but a comment, or only sets the id. */
+  /** Undefined if the block is no event and only sets the id, as a heartbeat does. */
   readonly data: string | undefined;
   /** The id for resuming after this block, or empty if there was none yet. */
   readonly id: string;
 }
 
-/** The default for the longest block, in characters. */
-const PART_MAX = 16 * 1024 * 1024;
-
 /**
  * Reads the blocks of a stream.
- * @throws VirtxError unreachable if a block is too long
+ * @param lengthMax how many characters may arrive without completing one
+ * @throws VirtxError unreachable if more arrive
  */
 export async function* readServerSentEvents(
   body: ReadableStream<Uint8Array>,
-  partMax = PART_MAX,
+  lengthMax: number,
 ): AsyncGenerator<ServerSentEvent> {
+  const blocks: ServerSentEvent[] = [];
   let id = "";
-  let rest = "";
+  let length = 0;
+  const parser = createParser({
+    onId: (next) => {
+      id = next;
+      blocks.push({ name: "message", data: undefined, id });
+    },
+    onEvent: (event) => {
+      if (event.id !== undefined) blocks.pop(); // the same block, from onId
+      blocks.push({ name: event.event ?? "message", data: event.data, id });
+    },
+  });
   for await (const text of body.pipeThrough(new TextDecoderStream())) {
-    // The text is only searched again when a line has ended, since a stream may arrive byte by byte.
-    const mayEnd = text.includes("\n");
-    const parts = mayEnd ? (rest + text).split("\n\n") : [rest + text];
-    rest = parts.pop() ?? "";
-    if (rest.length > partMax) throw new VirtxError("unreachable", "its events are too long");
-    for (const part of parts) {
-      const event = parsePart(part, id);
-      id = event.id;
-      yield event;
-    }
+    parser.feed(text);
+    length = blocks.length > 0 ? 0 : length + text.length;
+    if (length > lengthMax) throw new VirtxError("unreachable", "its events are too long");
+    yield* blocks.splice(0);
   }
-}
-
-function parsePart(part: string, lastId: string): ServerSentEvent {
-  let name = "message";
-  let id = lastId;
-  const data: string[] = [];
-  for (const line of part.split("\n")) {
-    const [, field, value = ""] = /^([^:]*)(?:: ?(.*))?$/s.exec(line) ?? [];
-    if (field === "event") name = value;
-    else if (field === "id") id = value;
-    else if (field === "data") data.push(value);
-  }
-  return { name, id, data: data.length === 0 ? undefined : data.join("\n") };
 }
