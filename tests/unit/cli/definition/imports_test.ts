@@ -8,6 +8,7 @@ const LIGHT = /^(\.\/|\.\.\/output\/units\.ts$|\.\.\/\.\.\/(model|std)\/)/;
 
 /** Modules that are loaded when their format is asked for, and for what. */
 const LOADED_LATER: Readonly<Record<string, string>> = {
+  "syntax_json.ts": "jsonc-parser",
   "syntax_yaml.ts": "yaml",
   "print_yaml.ts": "yaml",
   "syntax_toml.ts": "smol-toml",

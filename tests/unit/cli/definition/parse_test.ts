@@ -292,6 +292,8 @@ Deno.test("mistakes in syntax are told with their place", async () => {
       '{"name": "a\\x"}',
       "line 1, column 10: must be text without control characters or invalid escapes",
     ],
+    ["json", '{"name": "a"} // b', "line 1, column 15: must not have comments"],
+    ["json", '{"name": "a\n}', "line 1, column 10: the text has no closing quote on this line"],
     ["json", "{} {}", "line 1, column 4: must end here"],
     ["json", "[".repeat(1_000_000), "line 1, column 18: is nested too deeply"],
     ["yaml", "name: a\nname: b\n", "line 2, column 1: the key is given twice"],
