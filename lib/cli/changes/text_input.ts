@@ -1,25 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../model/error.ts";
+import { errorMessage, VirtxError } from "../../model/error.ts";
 import { reasonOf } from "../../posix/reason.ts";
+import { decodeText } from "../../std/text.ts";
 
 /** Keeps a disk image that was named by mistake, or a gzip bomb, out of memory. */
 const MAX_MIB = 16;
 
 /**
- * Reads a UTF-8 text file, or standard input if the path is "-". It is unpacked if it is gzipped, and a byte
- * order mark is dropped. Nothing else is altered.
+ * Reads a text file, or standard input if the path is "-". It is unpacked if it is gzipped, as cloud-init's
+ * documents often are. It is UTF-8 unless a byte order mark says otherwise. Nothing else is altered.
  * @param o.hint is added to the message if there is no such file
  * @param o.flag the flag that names the file, for the message
- * @param o.isLossy replace what is not UTF-8 instead of refusing it, as 0.2 did
  * @throws VirtxError invalid
  */
 export async function readText(
   path = "-",
-  o: { readonly hint?: string; readonly flag?: string; readonly isLossy?: boolean } = {},
+  o: { readonly hint?: string; readonly flag?: string } = {},
 ): Promise<string> {
   try {
     const bytes = await readLimited((path === "-" ? Deno.stdin : await Deno.open(path)).readable);
-    if (bytes[0] !== 0x1f || bytes[1] !== 0x8b) return decode(bytes, o.isLossy);
+    if (bytes[0] !== 0x1f || bytes[1] !== 0x8b) return decode(bytes);
     return decode(await readLimited(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"))));
   } catch (cause) {
     const name = path === "-" ? "standard input" : JSON.stringify(path);
@@ -36,9 +36,9 @@ export async function readText(
  */
 export async function readPublicKeys(
   path: string,
-  { mayBeEmpty = false, isLossy = false } = {},
+  { mayBeEmpty = false } = {},
 ): Promise<readonly string[]> {
-  const text = await readText(path, { isLossy });
+  const text = await readText(path);
   if (text.includes("PRIVATE KEY")) {
     throw new VirtxError("invalid", `${JSON.stringify(path)} is a private key; the public one ends in .pub`);
   }
@@ -62,16 +62,13 @@ async function readLimited(
   return new Uint8Array(await new Blob(chunks).arrayBuffer());
 }
 
-function decode(bytes: Uint8Array, isLossy = false): string {
-  const [first = 0, second = 0] = bytes;
-  const hasWideMark = first + second === 0xff + 0xfe;
-  if (hasWideMark || bytes.includes(0)) {
-    throw new TypeError(`it is UTF-16${hasWideMark ? "" : " or binary"}; save it as UTF-8`);
-  }
+function decode(bytes: Uint8Array): string {
+  let text: string;
   try {
-    return new TextDecoder("utf-8", { fatal: !isLossy }).decode(bytes);
-  } catch {
-    const line = new TextDecoder().decode(bytes).split("\n").findIndex((text) => text.includes("\uFFFD")) + 1;
-    throw new TypeError(`line ${line} is not UTF-8 (Latin-1 or Windows-1252?); save it as UTF-8`);
+    text = decodeText(bytes);
+  } catch (error) {
+    throw new TypeError(`${errorMessage(error)}; save it as UTF-8`);
   }
+  if (!text.includes("\0")) return text;
+  throw new TypeError("it is binary, UTF-32, or UTF-16 without a byte order mark; save it as UTF-8");
 }

@@ -62,5 +62,5 @@ export class Bundle {
 /** Reads a descriptor or manifest. */
 export async function readText({ name, size, read }: Pick<Slice, "name" | "size" | "read">): Promise<string> {
   if (size > TEXT_MAX_BYTES) refuse(`"${name}" is larger than ${TEXT_MAX_BYTES >> 20} MiB`);
-  return decodeDescriptor(await read(0, size));
+  return decodeDescriptor(await read(0, size), name);
 }

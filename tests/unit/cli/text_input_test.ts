@@ -19,7 +19,8 @@ Deno.test("users' text files", async (t) => {
     const anyText = fc.string({ unit: "grapheme" }).map((text) => `#${text}\r\n`);
     await fc.assert(
       fc.property(anyText, async (text) => {
-        for (const content of [text, `\uFEFF${text}`, gzipSync(text)]) {
+        const wide = () => Buffer.from(`\uFEFF${text}`, "utf16le");
+        for (const content of [text, `\uFEFF${text}`, wide(), wide().swap16(), gzipSync(text)]) {
           assert.equal(await readText(file(content)), text);
         }
       }),
@@ -29,9 +30,8 @@ Deno.test("users' text files", async (t) => {
 
   await t.step("anything else is refused with the cause", async () => {
     await assert.rejects(readText(file(Buffer.from("a\nGrüße", "latin1"))), /line 2 is not UTF-8/);
-    for (const text of ["\uFEFFa", "a"]) {
-      await assert.rejects(readText(file(Buffer.from(text, "utf16le"))), /UTF-16/);
-    }
+    await assert.rejects(readText(file(Buffer.from("a", "utf16le"))), /UTF-16 without a byte order mark/);
+    await assert.rejects(readText(file(Uint8Array.of(0xff, 0xfe, 0, 0, 0x61, 0, 0, 0))), /UTF-32/);
     await assert.rejects(readText(file(gzipSync("a".repeat(17 * 2 ** 20)))), /larger than 16 MiB/);
     await assert.rejects(readText(file(gzipSync("some text").subarray(0, -6))), /Cannot read/);
     await assert.rejects(readText(dir.path), /it is a directory$/);

@@ -15,7 +15,7 @@ export class DatastoreClient {
   constructor(private readonly session: Session, private readonly isDirect: boolean) {}
 
   async text(file: DatastoreFile): Promise<string> {
-    return decodeDescriptor((await this.#ask("GET", file)).bytes ?? new Uint8Array());
+    return decodeDescriptor((await this.#ask("GET", file)).bytes ?? new Uint8Array(), file.path);
   }
 
   /** What the server tells about the version of a file. */

@@ -123,7 +123,7 @@ export class VsphereOriginal implements Original {
         `cannot read "${path}"`,
         () => tree.files.read(tree.at(path.slice(SHARED_ROOT.length + 1)), TEXT_MAX_BYTES),
       );
-      if (!found || decodeDescriptor(found) !== text) {
+      if (!found || decodeDescriptor(found, path) !== text) {
         throw new VirtxError(
           "conflict",
           `"${path}" ${
