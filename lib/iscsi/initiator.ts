@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { isIscsiName } from "../model/storage/iscsi.ts";
 import { type MessageLike, msg } from "../model/message.ts";
 import { installCommand } from "../posix/distribution.ts";
 import { parseAddress } from "../std/address.ts";
-import { Fields } from "../std/fields.ts";
 import { Semaphore } from "../std/semaphore.ts";
 import type { ProbedLun, ProbeRequest } from "./probe.ts";
 
@@ -102,23 +102,24 @@ async function requirePortal(portal: string): Promise<void> {
   }
 }
 
+const ProbeAnswer = z.union([
+  z.object({ failed: z.string(), reason: z.string() }),
+  z.object({
+    targets: z.array(z.string()),
+    luns: z.array(z.union([
+      z.object({ lun: z.number(), problem: z.string() }),
+      z.object({ lun: z.number(), identity: z.string(), bytes: z.number() }),
+    ])),
+  }),
+]);
+
 function readAnswer(json: unknown, question: Question): Told {
-  const answer = new Fields<never>(json, "", () => {
+  const answer = ProbeAnswer.safeParse(json).data;
+  if (answer === undefined) {
     throw new VirtxError("conflict", `what portal ${question.portal} has reported cannot be read`);
-  });
-  const failed = answer.textOr("failed", undefined);
-  if (failed !== undefined) {
-    throw new VirtxError("conflict", explained(failed, answer.text("reason"), question));
   }
-  return {
-    targets: [...new Set(answer.texts("targets").filter(isIscsiName))].sort(),
-    luns: answer.list("luns").map((told) => {
-      const lun = told.number("lun"), problem = told.textOr("problem", undefined);
-      return problem === undefined
-        ? { lun, identity: told.text("identity"), bytes: told.number("bytes") }
-        : { lun, problem };
-    }),
-  };
+  if ("failed" in answer) throw new VirtxError("conflict", explained(answer.failed, answer.reason, question));
+  return { targets: [...new Set(answer.targets.filter(isIscsiName))].sort(), luns: answer.luns };
 }
 
 /** Says what to do about a failure. libiscsi puts the status of a login into its text (RFC 7143 §11.13.5). */

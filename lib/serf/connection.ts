@@ -5,7 +5,7 @@ import { type Command, STREAM, UNREAD_REFUSALS } from "./commands.ts";
 import { parseEvent, type StreamedEvent } from "./events.ts";
 import { MessagePack, type PackableStruct } from "./message_pack.ts";
 import { ValueSplitter } from "./splitter.ts";
-import { INTEGER, STRING, structOf } from "./structs.ts";
+import { INTEGER, STRING, structReader } from "./structs.ts";
 
 /** Options of a {@link Connection}. */
 export interface ConnectionOptions {
@@ -26,6 +26,8 @@ interface Call {
 const CHUNK_BYTES = 64 << 10;
 /** More open commands than any sensible use needs. They occupy memory. */
 const MAX_CALLS = 4_096;
+
+const readHeader = structReader("a header", { Seq: INTEGER, Error: STRING });
 
 /**
  * One connection to an agent's RPC. In each direction there is a stream of values: headers, and bodies for
@@ -164,8 +166,7 @@ export class Connection implements AsyncDisposable {
     const onBody = this.#onBody;
     this.#onBody = undefined;
     if (onBody !== undefined) return onBody(value);
-    const header = structOf(value, "a header");
-    const seq = header.get("Seq", INTEGER), refusal = header.get("Error", STRING);
+    const { Seq: seq, Error: refusal } = readHeader(value);
     const call = this.#calls.get(seq);
     if (call !== undefined) this.#answer(seq, call, refusal);
     else if (seq === this.#streamSeq) this.#onBody = (body) => this.#event(body);

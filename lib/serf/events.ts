@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { type Member, parseMember } from "./member.ts";
-import { BYTES, INTEGER, ITEMS, STRING, structOf } from "./structs.ts";
+import { BYTES, INTEGER, ITEMS, STRING, structReader } from "./structs.ts";
 
 const CHANGES = ["join", "leave", "failed", "update", "reap"] as const;
 
@@ -44,23 +44,22 @@ export type SerfEvent =
   | { readonly kind: "connected" }
   | { readonly kind: "disconnected"; readonly reason: string };
 
+const readType = structReader("an event", { Event: STRING });
+const readUserEvent = structReader("an event", { Name: STRING, Payload: BYTES, LTime: INTEGER });
+const readMembersEvent = structReader("an event", { Members: ITEMS });
+
 /**
  * Reads a record of the stream. Undefined for queries, which virtxd does not use.
  * @throws VirtxError `invalid`
  */
 export function parseEvent(record: unknown): StreamedEvent | undefined {
-  const fields = structOf(record, "an event");
-  const type = fields.get("Event", STRING);
+  const type = readType(record).Event;
   if (type === "query") return undefined;
   if (type === "user") {
-    return {
-      kind: "user",
-      name: fields.get("Name", STRING),
-      payload: fields.get("Payload", BYTES),
-      lTime: fields.get("LTime", INTEGER),
-    };
+    const { Name, Payload, LTime } = readUserEvent(record);
+    return { kind: "user", name: Name, payload: Payload, lTime: LTime };
   }
   const change = CHANGES.find((known) => type === `member-${known}`);
   if (change === undefined) throw new VirtxError("invalid", `an event of unknown type`);
-  return { kind: "members", change, members: fields.get("Members", ITEMS).map(parseMember) };
+  return { kind: "members", change, members: readMembersEvent(record).Members.map(parseMember) };
 }

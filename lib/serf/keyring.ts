@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import { VirtxError } from "../model/error.ts";
 import { readPrivateFile } from "../posix/private_file.ts";
-import { TEXTS } from "../std/fields.ts";
 import { parseIfJson } from "../std/json.ts";
 
 /** The path of the agent's keyring_file below the directory of virtxd's lasting files. */
@@ -20,7 +20,7 @@ export function newSerfKey(): string {
 export async function readKeyring(path: string): Promise<readonly string[] | undefined> {
   const text = await readPrivateFile(path);
   if (text === undefined) return undefined;
-  const keys = TEXTS.read(parseIfJson(text)) ?? [];
+  const keys = z.array(z.string()).safeParse(parseIfJson(text)).data ?? [];
   if (keys.length > 0) return keys;
   throw new VirtxError("invalid", `${path} has no keys for Serf: restore it from another host`);
 }

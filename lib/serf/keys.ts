@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { INTEGER, mapOf, STRINGS, structOf } from "./structs.ts";
+import { INTEGER, mapOf, STRINGS, structReader } from "./structs.ts";
 
 /** What can be done with a key of gossip: all agents learn it, use it for what they send, or forget it. */
 export type KeyAction = "install" | "use" | "remove";
@@ -17,17 +17,18 @@ export interface KeyAnswers {
   readonly keys: ReadonlyMap<string, number>;
 }
 
-const COUNTS = mapOf("a map of numbers", INTEGER);
+const readAnswers = structReader("an answer about keys", {
+  NumNodes: INTEGER,
+  NumResp: INTEGER,
+  NumErr: INTEGER,
+  Messages: STRINGS,
+  Keys: mapOf("a map of numbers", INTEGER),
+});
 
 /** Reads the body of an answer to such a command. @throws VirtxError `invalid` */
 export function parseKeyAnswers(body: unknown): KeyAnswers {
-  const fields = structOf(body, "an answer about keys");
-  return {
-    asked: fields.get("NumNodes", INTEGER),
-    done: fields.get("NumResp", INTEGER) - fields.get("NumErr", INTEGER),
-    messages: fields.get("Messages", STRINGS),
-    keys: fields.get("Keys", COUNTS),
-  };
+  const { NumNodes, NumResp, NumErr, Messages, Keys } = readAnswers(body);
+  return { asked: NumNodes, done: NumResp - NumErr, messages: Messages, keys: Keys };
 }
 
 /** @throws VirtxError unavailable unless all agents have done it */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ipText } from "./address.ts";
-import { BYTES, INTEGER, ITEMS, STRING, STRINGS, structOf } from "./structs.ts";
+import { BYTES, INTEGER, ITEMS, STRING, STRINGS, structReader } from "./structs.ts";
 
 const STATUSES = ["none", "alive", "leaving", "left", "failed"] as const;
 
@@ -19,20 +19,23 @@ export interface Member {
   readonly tags: ReadonlyMap<string, string>;
 }
 
+const readMembers = structReader("an answer to members", { Members: ITEMS });
+const readMember = structReader("a member", {
+  Status: STRING,
+  Name: STRING,
+  Addr: BYTES,
+  Port: INTEGER,
+  Tags: STRINGS,
+});
+
 /** Reads the body of `members`. @throws VirtxError `invalid` */
 export function parseMembers(body: unknown): Member[] {
-  return structOf(body, "an answer to members").get("Members", ITEMS).map(parseMember);
+  return readMembers(body).Members.map(parseMember);
 }
 
 /** @throws VirtxError `invalid` */
 export function parseMember(value: unknown): Member {
-  const fields = structOf(value, "a member");
-  const status = fields.get("Status", STRING);
-  return {
-    name: fields.get("Name", STRING),
-    address: ipText(fields.get("Addr", BYTES)),
-    port: fields.get("Port", INTEGER),
-    status: STATUSES.find((known) => known === status) ?? "none",
-    tags: fields.get("Tags", STRINGS),
-  };
+  const { Status, Name, Addr, Port, Tags } = readMember(value);
+  const status = STATUSES.find((known) => known === Status) ?? "none";
+  return { name: Name, address: ipText(Addr), port: Port, status, tags: Tags };
 }

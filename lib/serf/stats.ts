@@ -16,9 +16,9 @@ const SECTIONS = mapOf("a map of maps from text to text", STRINGS);
 
 /** Reads the body of `stats`. @throws VirtxError `invalid` */
 export function parseStats(body: unknown): AgentStats {
-  const sections = SECTIONS.read(body);
+  const sections = SECTIONS.safeParse(body).data;
   if (sections === undefined) {
-    throw new VirtxError("invalid", `an answer to stats that is not ${SECTIONS.expected}`);
+    throw new VirtxError("invalid", `an answer to stats that is not ${SECTIONS.description}`);
   }
   const name = sections.get("agent")?.get("name");
   if (name === undefined) throw new VirtxError("invalid", "an answer to stats without the agent's name");

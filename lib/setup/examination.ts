@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import { DEFAULT_CONFIG_PATH } from "../daemon/settings.ts";
 import { silentLogger } from "../diagnostics/log.ts";
 import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
@@ -12,7 +13,6 @@ import { reasonOf } from "../posix/reason.ts";
 import { isRoot, ownAddresses } from "../posix/this_machine.ts";
 import { unbracketed } from "../std/address.ts";
 import { awaitedLater } from "../std/background.ts";
-import { looseFields } from "../std/fields.ts";
 import { parseIfJson } from "../std/json.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { isCertifiable } from "../wire/joining.ts";
@@ -224,8 +224,8 @@ async function earlierAddress(): Promise<string | undefined> {
     return credentials && scopeOf(credentials.certificate).addresses[0];
   }
   // A damaged file counts as missing, since it will be written again.
-  const settings = looseFields(parseIfJson(await readIfAny(SERF_FILES.settings) ?? ""));
-  const bind = settings.text("bind");
+  const settings = parseIfJson(await readIfAny(SERF_FILES.settings) ?? "");
+  const bind = z.object({ bind: z.string() }).safeParse(settings).data?.bind;
   return bind === undefined ? undefined : unbracketed(bind);
 }
 

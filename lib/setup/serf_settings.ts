@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import { errorMessage } from "../model/error.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { KEYRING_FILE } from "../serf/keyring.ts";
 import { bracketed, unbracketed } from "../std/address.ts";
-import { looseFields } from "../std/fields.ts";
 import { parseIfJson } from "../std/json.ts";
 import type { Problem } from "./problems.ts";
 import { STATE_DIRECTORY } from "../model/paths.ts";
@@ -41,9 +41,13 @@ export function serfSettings(address: string, join: readonly string[], rpcKey: s
   return JSON.stringify(settings, undefined, 2) + "\n";
 }
 
+const OptionalText = z.string().optional().catch(undefined);
+/** A file of the agent's settings. What has another type counts as missing. */
+const Settings = z.looseObject({ node_name: OptionalText, bind: OptionalText }).catch({});
+
 /** The addresses of members in this host's present settings. */
 export async function joinAddresses(): Promise<readonly string[]> {
-  const join = looseFields(parseIfJson(await readIfAny(SERF_FILES.settings) ?? "") ?? {}).raw("retry_join");
+  const join = Settings.parse(parseIfJson(await readIfAny(SERF_FILES.settings) ?? "")).retry_join;
   return Array.isArray(join) ? join.map((address) => unbracketed(String(address))) : [];
 }
 
@@ -68,7 +72,7 @@ export async function foreignSerfSettings(
   for (const path of await jsonFiles(directory)) {
     let settings;
     try {
-      settings = looseFields(JSON.parse(await Deno.readTextFile(path)));
+      settings = Settings.parse(JSON.parse(await Deno.readTextFile(path)));
     } catch (error) {
       problems.push({
         what: `Serf cannot read ${path}: ${errorMessage(error)}`,
@@ -76,11 +80,11 @@ export async function foreignSerfSettings(
       });
       continue;
     }
-    for (const name of ONLY_OURS.filter((name) => settings.raw(name) !== undefined)) {
+    for (const name of ONLY_OURS.filter((name) => settings[name] !== undefined)) {
       problems.push({ what: `${path} sets "${name}", which virtxd has to set`, todo: "remove that line" });
     }
-    nodeName = settings.text("node_name") ?? nodeName;
-    const bind = settings.text("bind");
+    nodeName = settings.node_name ?? nodeName;
+    const { bind } = settings;
     if (bind !== undefined && address !== undefined && hostOf(bind) !== address) {
       problems.push({
         what: `${path} sets "bind" to ${bind}, but this host needs the address ${address}`,

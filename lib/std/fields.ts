@@ -42,8 +42,8 @@ export type Refuse<R extends undefined> = (what: string, field: string | undefin
 
 /**
  * An object from outside, read field by field. Unknown fields are ignored, because a later version may have
- * added them. This is for programs that must start fast: zod checks more, but loading it takes longer than
- * most commands run.
+ * added them. This is for code that the client loads; the daemon's own code uses zod. Even zod/mini would add
+ * 12 ms to every command, because the bundle has one copy of zod's core, with all that the daemon uses.
  */
 export class Fields<R extends undefined = never> {
   readonly #fields: Readonly<Record<string, unknown>>;
@@ -62,11 +62,6 @@ export class Fields<R extends undefined = never> {
 
   text(name: string): string | R {
     return this.get(name, TEXT);
-  }
-
-  /** Returns `absent` if the field is missing, as from earlier versions. */
-  textOr<A>(name: string, absent: A): string | A | R {
-    return this.#fields[name] === undefined ? absent : this.text(name);
   }
 
   number(name: string): number | R {

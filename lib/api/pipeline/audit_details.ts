@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What an entry of the audit log records of its object, so that no reader has to look it up later. */
+import * as z from "zod";
 import type { AuditEvent } from "../../access/audit_trail.ts";
 import { auditedObject, auditedParameters } from "../../access/audit_values.ts";
-import { looseFields } from "../../std/fields.ts";
 import { isSameData } from "../../std/json.ts";
 import { watchingEdits } from "../../vm/changes/definition_edits.ts";
 import { actionOf } from "./action.ts";
@@ -35,9 +35,12 @@ export function recordingEdits<T>(exchange: Exchange, handle: () => T): T {
   }, handle);
 }
 
+const Named = z.object({ name: z.string() });
+const WithVmdef = z.object({ vmdef: Named });
+
 export function requestDetails(operation: string | undefined, { query, body }: AuditedRequest): AuditDetails {
   return {
-    name: looseFields(body).object("vmdef").text("name"),
+    name: WithVmdef.safeParse(body).data?.vmdef.name,
     action: actionOf(operation, body),
     parameters: auditedParameters(query, body),
   };
@@ -47,7 +50,7 @@ export function requestDetails(operation: string | undefined, { query, body }: A
 export function withEdit(event: AuditEvent, { edit }: Exchange, hasSucceeded: boolean): AuditEvent {
   if (edit === undefined || edit.vm === undefined && !hasSucceeded) return event;
   if (isSameData(edit.before, edit.after)) return event;
-  const name = looseFields(edit.before ?? edit.after).text("name");
+  const name = Named.safeParse(edit.before ?? edit.after).data?.name;
   return {
     ...event,
     name: edit.vm === undefined ? event.name ?? name : name,

@@ -1,15 +1,17 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import * as z from "zod";
 import type { DrainedVm } from "../../model/cluster/drain.ts";
 import { MigrationState, MigrationType, Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { allWarnings, messageAt, type MessageLike, msg, safe } from "../../model/message.ts";
 import { COLD_MIGRATION, type VmMigrateOptions } from "../../model/vm.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
-import { looseFields } from "../../std/fields.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 import { isOff } from "./evacuation.ts";
 import { type EntryChange, Final, type Job } from "./job.ts";
 import { hasCode } from "../../model/message_codes.ts";
+
+const Migration = z.object({ state: z.number() });
 
 /** How often a step is tried: usually, and after a reboot, when sanlock and the network take their time. */
 const ATTEMPTS = 4, ATTEMPTS_AFTER_REBOOT = 24;
@@ -116,7 +118,7 @@ export class Failback {
       }
       // The source no longer knows a VM that has left it.
       const migration = await host.others.ask(from, { ...request, method: "GET" }).catch(unlessRefusal);
-      const state = looseFields(migration).number("state");
+      const state = Migration.safeParse(migration).data?.state;
       const reason = messageAt(Object(migration), "reason");
       if (state !== MigrationState.failed && state !== MigrationState.cancelled) return false;
       const isFinal = state === MigrationState.cancelled || hasCode(reason, "migration_given_up");

@@ -18,16 +18,14 @@ Deno.test("fields are read with their types, and unknown fields are ignored", ()
   ]);
   assert.deepEqual(fields.list("e").map((item) => item.text("a")), ["z"]);
   assert.deepEqual(fields.list("f"), [], "programs in Go send null for an empty list");
-  assert.deepEqual([fields.textOr("g", "none"), fields.textOr("g", undefined)], ["none", undefined]);
 });
 
 Deno.test("a missing field or a wrong type is refused, and the error names the field", () => {
   const wrong: [read: () => unknown, message: string][] = [
     [() => strict([]), "the answer: -: an object"],
     [() => strict(null), "the answer: -: an object"],
+    [() => strict({ a: 1 }).text("a"), "the answer: a: text"],
     [() => strict({}).text("a"), "the answer: a: text"],
-    [() => strict({ a: 1 }).textOr("a", ""), "the answer: a: text"],
-    [() => strict({ a: null }).textOr("a", ""), "the answer: a: text"],
     [() => strict({ a: ["x", 1] }).texts("a"), "the answer: a: a list of texts"],
     [() => strict({}).list("a"), "the answer: a: a list"],
     [() => strict({ a: { b: "x" } }).object("a").flag("b"), "the answer, a: b: true or false"],
