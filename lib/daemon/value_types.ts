@@ -1,15 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { formatAddress, parseAddress, type SocketAddress } from "../std/address.ts";
-import { FLAG, type Shape } from "../std/fields.ts";
+import { durationMs, UNITS_MS } from "../std/duration.ts";
+import { parseIp } from "../std/ip.ts";
 
 /**
  * The type of a setting, in TOML and in other sources. Its readers return `undefined` for an invalid value.
  */
-export interface ValueType<T> extends Shape<T> {
+export interface ValueType<T> {
+  /** Completes "must be …": "an absolute path". */
+  readonly expected: string;
   /** Follows the flag in the help. Empty if the flag takes no value. */
   readonly placeholder: string;
   /** Whether the flag can be repeated. */
   readonly repeatable?: boolean;
+  /** Reads a value from TOML. */
+  read(value: unknown): T | undefined;
   /** Reads a value from a flag or an environment variable. */
   fromText(text: string): T | undefined;
   /** The inverse of `fromText`. */
@@ -65,18 +70,16 @@ export function optional<T>(type: ValueType<T>): ValueType<T | null> {
 
 export const absolutePath: ValueType<string> = text("path", "an absolute path", /^\/[^\0]*$/);
 
-const UNITS_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
-
 /** A time span in milliseconds, written with its unit. The bounds are inclusive. */
 export function duration(minMs: number, maxMs: number): ValueType<number> {
   return textual({
-    expected: `a time from ${formatDuration(minMs)} to ${formatDuration(maxMs)} with its unit (ms, s, m, h)`,
+    expected: `a time from ${formatDuration(minMs)} to ${
+      formatDuration(maxMs)
+    } with its unit (ms, s, m, h, d)`,
     placeholder: "time",
     fromText: (text) => {
-      const match = /^(\d{1,9})(ms|s|m|h)$/.exec(text);
-      if (!match) return undefined;
-      const ms = Number(match[1]) * UNITS_MS[match[2] as keyof typeof UNITS_MS];
-      return ms >= minMs && ms <= maxMs ? ms : undefined;
+      const ms = durationMs(text);
+      return ms !== undefined && ms >= minMs && ms <= maxMs ? ms : undefined;
     },
     toText: formatDuration,
   });
@@ -106,8 +109,9 @@ export function integer(min: number, max: number): ValueType<number> {
 
 /** False unless the flag is given. */
 export const switchType: ValueType<boolean> = {
-  ...FLAG,
+  expected: "true or false",
   placeholder: "",
+  read: (value) => typeof value === "boolean" ? value : undefined,
   fromText: (text) => text === "true" ? true : text === "false" ? false : undefined,
   toText: String,
   toToml: String,
@@ -145,14 +149,7 @@ export const listenAddress: ValueType<SocketAddress> = textual({
   placeholder: "address:port",
   fromText: (text) => {
     const address = parseAddress(text);
-    return address && isAddress(address.hostname) ? address : undefined;
+    return address && (address.hostname === "localhost" || parseIp(address.hostname)) ? address : undefined;
   },
   toText: formatAddress,
 });
-
-function isAddress(hostname: string): boolean {
-  if (hostname === "localhost") return true;
-  if (hostname.includes(":")) return URL.canParse(`http://[${hostname}]/`);
-  const parts = hostname.split(".");
-  return parts.length === 4 && parts.every((part) => /^(0|[1-9]\d{0,2})$/.test(part) && Number(part) < 256);
-}

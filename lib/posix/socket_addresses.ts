@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { ipv6Text } from "../std/address.ts";
+import { ipv6Text } from "../std/ip.ts";
 
 const AF_UNIX = 1, AF_INET = 2, AF_INET6 = 10;
 

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
-import { ipv6Text, parseAddress, type SocketAddress } from "../std/address.ts";
+import { parseAddress, type SocketAddress } from "../std/address.ts";
+import { ipv6Text } from "../std/ip.ts";
 
 /** Parses the address of an agent: `host:port` or `[IPv6]:port`. @throws VirtxError `invalid` */
 export function parseAgentAddress(text: string): SocketAddress {

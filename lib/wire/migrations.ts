@@ -5,7 +5,7 @@ import { NEED_MAX, NEEDS_MAX } from "../model/definition/needs.ts";
 import { isUuid } from "../model/uuid.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
 import { MessageFieldsSchema } from "./message_fields.ts";
-import { isUnicastAddress } from "../std/address.ts";
+import { isUnicastAddress } from "../std/ip.ts";
 import { parse } from "./check.ts";
 import { flag, text, Uuid, UUID_RULE } from "./fields.ts";
 import { ManagedNicSchema } from "./nics.ts";

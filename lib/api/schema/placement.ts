@@ -2,7 +2,7 @@
 import { DEFAULT_REBALANCING, type WhatIf } from "../../model/cluster/capacity.ts";
 import { MEMORY_MAX_MIB, VCPUS_MAX } from "../../model/limits.ts";
 import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
-import { isUnicastAddress } from "../../std/address.ts";
+import { isUnicastAddress } from "../../std/ip.ts";
 import { flag, int16, int32, list, text, timestamp, Uuid } from "../../wire/fields.ts";
 import { MigrationVerdictSchema } from "../../wire/migrations.ts";
 import * as z from "../../wire/zod.ts";

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import { SIZE_UNITS } from "../../model/sizes.ts";
+import { durationMs } from "../../std/duration.ts";
 
 export { formatSize } from "../../model/sizes.ts";
 
@@ -53,14 +54,6 @@ export function sizeOf(
   return size.mib;
 }
 
-const TIME_UNITS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-
 /**
  * Reads a duration in milliseconds: 30s, 5m, 1h30m. A number without a unit is seconds.
  * @param what the name of the flag, for messages: "--timeout"
@@ -68,17 +61,12 @@ const TIME_UNITS: Readonly<Record<string, number>> = {
  */
 export function parseDuration(text: string, what: string): number {
   if (/^\d{1,9}$/.test(text)) return Number(text) * 1000;
-  if (!/^(\d{1,9}(ms|s|m|h|d))+$/.test(text)) {
-    throw new VirtxError(
-      "invalid",
-      `${what} must be a time such as 30s, 5m or 1h, not ${JSON.stringify(text)}`,
-    );
-  }
-  let ms = 0;
-  for (const [, number, unit = ""] of text.matchAll(/(\d+)([a-z]+)/g)) {
-    ms += Number(number) * (TIME_UNITS[unit] ?? 0);
-  }
-  return ms;
+  const ms = durationMs(text);
+  if (ms !== undefined) return ms;
+  throw new VirtxError(
+    "invalid",
+    `${what} must be a time such as 30s, 5m or 1h, not ${JSON.stringify(text)}`,
+  );
 }
 
 /**

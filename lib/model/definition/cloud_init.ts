@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { parseIp } from "../../std/ip.ts";
 import type { FieldIssue } from "../error.ts";
 import { type Issues, textProblem } from "../rules.ts";
 import { allDisks, type CloudInit, type Vmdef } from "../vm.ts";
@@ -91,12 +92,7 @@ export function isOutsideSubnets(gateway: string, settings: CloudInit | undefine
 /** An address as binary digits, however it is spelled. A prefix length is ignored. */
 export function addressBits(cidr: string): string {
   const [address = ""] = cidr.split("/");
-  const bits = (parts: readonly string[], radix: number, width: number) =>
-    parts.filter(Boolean).map((part) => parseInt(part, radix).toString(2).padStart(width, "0")).join("");
-  if (family(address) !== 6) return bits(address.split("."), 10, 8);
-  const [head = "", tail = ""] = new URL(`http://[${address}]`).hostname.slice(1, -1).split("::")
-    .map((half) => bits(half.split(":"), 16, 16));
-  return head.padEnd(128 - tail.length, "0") + tail;
+  return parseIp(address)?.toByteArray().map((byte) => byte.toString(2).padStart(8, "0")).join("") ?? "";
 }
 
 export function cidrFamily(cidr: string): number {
@@ -104,11 +100,10 @@ export function cidrFamily(cidr: string): number {
   return Number(prefix) <= (family(host) === 4 ? 32 : 128) ? family(host) : 0;
 }
 
-/** 4, 6, or 0 for a text that is no address. A zone only has a meaning on one machine. */
+/** 4, 6, or 0 for a text that is no address. */
 export function family(address: string): number {
-  // Browsers run this as well, and have no node:net. A URL has an IPv4 address only in its usual form.
-  if (/^\d+(\.\d+){3}$/.test(address)) return URL.parse(`http://${address}`)?.hostname === address ? 4 : 0;
-  return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`) ? 6 : 0;
+  const kind = parseIp(address)?.kind();
+  return kind === undefined ? 0 : kind === "ipv4" ? 4 : 6;
 }
 
 /** Undefined if it says nothing. */

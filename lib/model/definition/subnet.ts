@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import ipaddr from "ipaddr.js";
 import { addressBits, cidrFamily } from "./cloud_init.ts";
 
 /** A range of IPv4 or IPv6 addresses. */
@@ -33,9 +34,9 @@ export class Subnet {
   /** The address at an offset. */
   at(index: number): string {
     const value = this.#first + BigInt(index);
-    if (this.family === 4) return [24, 16, 8, 0].map((shift) => Number(value) >>> shift & 255).join(".");
-    const full = value.toString(16).padStart(32, "0").replace(/.{4}(?!$)/g, "$&:");
-    return new URL(`http://[${full}]`).hostname.slice(1, -1);
+    const length = this.family === 4 ? 4 : 16;
+    const bytes = Array.from({ length }, (_, at) => Number(value >> BigInt(8 * (length - 1 - at)) & 255n));
+    return ipaddr.fromByteArray(bytes).toString();
   }
 
   /** The offset of an address, or undefined if it is outside. */

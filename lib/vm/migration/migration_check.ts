@@ -12,7 +12,7 @@ import type { MigrationVerdict } from "../../model/vm.ts";
 import { formatSize } from "../../model/sizes.ts";
 import { messageAt, msg, safe } from "../../model/message.ts";
 import type { HostSettingsRecords } from "../../registry/host_settings.ts";
-import { isUnicastAddress } from "../../std/address.ts";
+import { isUnicastAddress } from "../../std/ip.ts";
 import { isSameDevice, worldWideName } from "../../storage/drivers/lun/block_devices.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";

@@ -55,6 +55,11 @@ Deno.test("a flag wins over a variable, that over the file, and that over the de
   }
 });
 
+Deno.test("a time may have several units, as in the client", async () => {
+  const { values } = await loadConfig(flags(), { VIRTXD_SAMPLE_INTERVAL: "1m30s" }, ABSENT);
+  assert.equal(values.sampleInterval, 90_000);
+});
+
 Deno.test("an empty variable counts as unset", async () => {
   const { origins } = await loadConfig(flags(), { VIRTXD_LOG_LEVEL: "" }, ABSENT);
   assert.equal(origins.logLevel.source, "default");

@@ -1,12 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import {
-  bracketed,
-  formatAddress,
-  ipv6Text,
-  isUnicastAddress,
-  parseAddress,
-} from "../../../lib/std/address.ts";
+import { bracketed, formatAddress, parseAddress } from "../../../lib/std/address.ts";
+import { ipv6Text, isUnicastAddress, parseIp } from "../../../lib/std/ip.ts";
 
 Deno.test("an address is read as it is written, IPv6 in brackets", () => {
   for (const text of ["127.0.0.1:7373", "serf.example:0", "[::1]:65535", "[fe80::1]:80"]) {
@@ -51,5 +46,24 @@ Deno.test("only the plain IP address of an interface is a unicast address", () =
   const others = ["", "virt2", "10.1", "010.1.0.2", "10.1.0.2/24", "10.1.0.2:1", "10.1.0.256", "fd00:::2"];
   for (const text of [...others, "0.0.0.0", "127.0.0.1", "224.0.0.1", "::", "0::1", "fe80::1", "ff02::1"]) {
     assert.ok(!isUnicastAddress(text), text);
+  }
+});
+
+Deno.test("parseIp only reads the usual forms of an address", () => {
+  assert.equal(parseIp("192.0.2.1")?.toString(), "192.0.2.1");
+  assert.equal(parseIp("2001:DB8:0::1")?.toString(), "2001:db8::1");
+  assert.equal(parseIp("::1.2.3.4")?.toString(), "::102:304");
+  const unusual = [
+    "010.0.0.1",
+    "0x7f.0.0.1",
+    "127.1",
+    "2130706433",
+    "1.2.3.256",
+    "1.2.3.4 ",
+    "1.2.3.4\n",
+    "",
+  ];
+  for (const text of [...unusual, "::ffff:010.0.0.1", "fe80::1%eth0", "1::2::3", "::00001", "abc"]) {
+    assert.equal(parseIp(text), undefined, text);
   }
 });
