@@ -61,7 +61,7 @@ async function complete({ args, version }: Call, catalogue: Catalogue): Promise<
   const env = (name: string) => Deno.env.get(name);
   const timeoutMs = 150; // the user is waiting
   const options = { catalogue, env, version, now: Date.now(), timeoutMs };
-  terminalOf(Deno.stdout, false).data(await answer(args.slice(2), options));
+  terminalOf(Deno.stdout, false).write(await answer(args.slice(2), options));
   return ExitCode.ok;
 }
 

@@ -46,7 +46,7 @@ export async function doctor(args: readonly string[], version: string): Promise<
 /** Prints what is wrong. Returns whether nothing is. */
 async function examine(version: string, json: boolean, out: Terminal): Promise<boolean> {
   const diagnosis = await diagnose(version);
-  if (json) out.data(JSON.stringify(diagnosis, undefined, 2) + "\n");
+  if (json) out.write(JSON.stringify(diagnosis, undefined, 2) + "\n");
   else explain(diagnosis, out);
   return diagnosis.problems.length === 0;
 }

@@ -36,8 +36,8 @@ function findRuntime() {
 function environment() {
   const inherited = Object.entries(process.env).filter(([name]) => !settings.ignoredVariables.includes(name));
   return {
-    // Windows Terminal has colours and Unicode, but does not say so in the POSIX way.
-    ...isWindows && process.env.WT_SESSION && { TERM: "xterm-256color", LANG: "C.UTF-8" },
+    // Windows Terminal has colours, but does not say so in the POSIX way.
+    ...isWindows && process.env.WT_SESSION && { TERM: "xterm-256color" },
     ...Object.fromEntries(inherited),
     DENO_NO_UPDATE_CHECK: "1",
     VIRTX_ARGV0: __filename,

@@ -41,50 +41,15 @@ Deno.test("a reader that has enough ends what would go on, quietly", async () =>
   }
 });
 
-Deno.test("where the locale is C, what people read is ASCII; names and data stay what they are", async () => {
+Deno.test("output is UTF-8 in every locale, on terminals and in pipes", async () => {
   await using desk = await TerminalDesk.set(["web1", "日本語"], {});
   desk.vms.quick = Infinity;
-  // deno-lint-ignore no-control-regex -- ASCII is what it is about
-  const isAscii = (text: string) => /^[\x00-\x7f]*$/.test(text);
-  for (
-    const env of [{}, { LANG: "C" }, { LC_ALL: "POSIX", LANG: "en_US.UTF-8" }, {
-      LC_CTYPE: "en_US.ISO-8859-1",
-    }]
-  ) {
-    const pipe = await desk.sh(
-      "virtx vm update web1 --memory 64MiB --dry-run; virtx --help; virtx vm migrate --help",
-      env,
-    );
-    assert.ok(isAscii(pipe.stdout), pipe.stdout);
-    assert.match(pipe.stdout, /^memory: 128 MiB -> 64 MiB$/m);
-    const terminal = await desk.sh(
-      "script -qec 'virtx vm list; virtx vm get web1; virtx operation list' /dev/null",
-      env,
-    );
-    assert.ok(isAscii(terminal.stdout), terminal.stdout);
-    assert.match(terminal.stdout, /\\u\{65e5\}\\u\{672c\}\\u\{8a9e\} +poweroff +virt1/);
-    assert.match((await desk.sh("virtx vm list", env)).stdout, /^日本語 +poweroff/m);
-    assert.match((await desk.sh("virtx vm list -o name", env)).stdout, /^日本語$/m);
+  for (const env of [{}, { LANG: "C" }, { LC_CTYPE: "en_US.ISO-8859-1" }]) {
+    const pipe = await desk.sh("virtx vm update web1 --memory 64MiB --dry-run", env);
+    assert.match(pipe.stdout, /128 MiB → 64 MiB/);
+    const terminal = await desk.sh("script -qec 'virtx vm list' /dev/null", env);
+    assert.match(terminal.stdout, /日本語 +poweroff +virt1/);
   }
-  const utf8 = await desk.sh("virtx vm update web1 --memory 64MiB --dry-run", {
-    LC_CTYPE: "C.UTF-8",
-    LANG: "C",
-  });
-  assert.match(utf8.stdout, /128 MiB → 64 MiB/);
-});
-
-Deno.test("in the locale C a migration shows its bar, and asks, in ASCII", async () => {
-  await using desk = await TerminalDesk.set(["web1"], { LANG: "C" });
-  await desk.startAll();
-  await using terminal = await desk.terminal({ columns: 80, rows: 24 });
-  await terminal.command("virtx vm migrate web1");
-  await terminal.shows(/Migrating web1/);
-  await terminal.press("C-c");
-  await terminal.shows(/is in progress\. \[c\]ancel it/);
-  // deno-lint-ignore no-control-regex -- as above
-  assert.match(await terminal.screen(), /^[\x00-\x7f]*$/);
-  await terminal.line("c");
-  await terminal.shows(/Cannot migrate VM "web1": cancelled\n/);
 });
 
 Deno.test("files, homes and editors that are not as they should be are told in words", async () => {

@@ -145,8 +145,7 @@ async function tryOut(
 /** Prints the definition that a dry run has checked. */
 export async function printDryDefinition({ printer, options }: Context, vmdef: Vmdef): Promise<void> {
   const text = await printDefinition(vmdef, options.format.kind === "json" ? "json" : "yaml");
-  const out = printer.raw();
-  out.data(out.isTerminal ? out.shown(text) : text);
+  printer.raw().write(text);
 }
 
 /** @returns hasStart: whether the start was a step of the same operation */

@@ -164,10 +164,8 @@ class Page {
   }
 
   /** Terms and their texts side by side. The text of a long term begins below it. */
-  #entries(heading: string, given: readonly Entry[]): string {
-    if (given.length === 0) return "";
-    // Measured as they will be written: in ASCII they can be longer.
-    const entries = given.map(([term, text]) => [this.#out.shown(term), this.#out.shown(text)] as const);
+  #entries(heading: string, entries: readonly Entry[]): string {
+    if (entries.length === 0) return "";
     const longest = Math.max(...entries.map(([term]) => term.length));
     const column = Math.min(longest, Math.floor(this.#width * 0.4)) + 4;
     const lines = entries.flatMap(([term, text]) => {

@@ -138,9 +138,9 @@ export class LiveLines implements Disposable {
     return this.#shown.reduce((sum, width) => sum + Math.max(1, Math.ceil(width / columns)), 0);
   }
 
-  /** The width of a text as it will be written. */
+  /** The width of a text. */
   columns(text: string): number {
-    return this.#measure(this.#terminal.shown(text));
+    return this.#measure(text);
   }
 
   #columns(line: string): number {
@@ -149,11 +149,10 @@ export class LiveLines implements Disposable {
 
   /** Cuts a line to the width of the terminal. */
   #fitted(line: string): string {
-    const shown = this.#terminal.shown(line);
     const { columns } = this.room;
-    if (this.#columns(shown) <= columns) return shown;
-    const parts = shown.split(SEQUENCE);
-    if (parts.length === 1) return cut(shown, columns, this.#measure, this.#terminal.shown(ELLIPSIS));
+    if (this.#columns(line) <= columns) return line;
+    const parts = line.split(SEQUENCE);
+    if (parts.length === 1) return cut(line, columns, this.#measure, ELLIPSIS);
     let left = columns;
     let kept = "";
     for (const part of parts) {

@@ -81,7 +81,7 @@ export class Printer {
   /** Prints a result that is a text, such as a log. JSON and YAML have it in the field `text`. */
   async text(text: string): Promise<void> {
     if (isDocument(this.format)) await this.one({ name: String, record: () => ({ text }) }, text, String);
-    else this.raw().data(text);
+    else this.raw().write(text);
   }
 
   /** Returns a function that prints each event at once: as text, a JSON line, or an entry of a YAML list. */
@@ -90,8 +90,8 @@ export class Printer {
     if (!yaml) this.raw(); // no event, no line
     return (record, line) => {
       const out = this.raw();
-      if (yaml) out.data(this.#safe(yaml.yamlText([record()])));
-      else if (this.format.kind === "json") out.data(`${jsonLine(record())}\n`);
+      if (yaml) out.write(this.#safe(yaml.yamlText([record()])));
+      else if (this.format.kind === "json") out.write(`${jsonLine(record())}\n`);
       else out.line(line());
       out.throwIfClosed();
     };
@@ -127,7 +127,6 @@ export class Printer {
       width: this.format.kind === "wide" ? undefined : this.#width(indent),
       colours: this.terminal.colours,
       measure,
-      shown: (text) => this.terminal.shown(text),
     });
   }
 
@@ -149,20 +148,20 @@ export class Printer {
     this.#shape = "written";
     if (shape === "written" || (shape === "nothing" && !succeeded)) return;
     const data = shape === "object" ? items[0]?.record : items.map(({ record }) => record);
-    if (format.kind === "json") this.terminal.data(`${jsonText(data)}\n`);
+    if (format.kind === "json") this.terminal.write(`${jsonText(data)}\n`);
     else if (format.kind === "yaml") {
       const { yamlText } = await import("./yaml.ts");
-      this.terminal.data(this.#safe(yamlText(data)));
+      this.terminal.write(this.#safe(yamlText(data)));
     } else if (format.kind === "csv") {
       const { csvText } = await import("./csv.ts");
-      this.terminal.data(this.#safe(csvText(items.map(({ record }) => record), this.headers)));
+      this.terminal.write(this.#safe(csvText(items.map(({ record }) => record), this.headers)));
     } else if (format.kind === "template") {
       const { fillTemplate } = await import("./template.ts");
       for (const item of items) {
         const text = fillTemplate(format.template, item.record);
-        this.terminal.data(this.#safe(/\n$/.test(text) ? text : `${text}\n`));
+        this.terminal.write(this.#safe(/\n$/.test(text) ? text : `${text}\n`));
       }
-    } else for (const item of items) this.terminal.data(`${sanitize(item.name)}\n`);
+    } else for (const item of items) this.terminal.write(`${sanitize(item.name)}\n`);
   }
 
   /** Sanitizes a text if it goes to a terminal. Programs get it as it is. */

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Colours, Style } from "./colours.ts";
 import { sanitize } from "./sanitize.ts";
-import { cut, ELLIPSIS, type Measure, wrapTo } from "./width.ts";
+import { cut, type Measure, wrapTo } from "./width.ts";
 
 /** A column of a table of T. */
 export interface Column<T> {
@@ -28,8 +28,6 @@ export interface TableOptions {
   readonly width: number | undefined;
   readonly colours: Colours;
   readonly measure: Measure;
-  /** Converts a text as the terminal will; see Terminal. */
-  readonly shown?: (text: string) => string;
 }
 
 const GAP = 2;
@@ -38,11 +36,10 @@ const NARROWEST = 3;
 
 /** Lays out a table in aligned columns. Each line ends with a line break. */
 export function renderTable<T>(columns: readonly Column<T>[], rows: readonly T[], o: TableOptions): string {
-  const { measure, shown = (text) => text } = o;
-  const mark = shown(ELLIPSIS);
+  const { measure } = o;
   const cells = columns.map((column) => ({
     column,
-    texts: rows.map((row) => shown(sanitize(column.text(row)) || "-")),
+    texts: rows.map((row) => sanitize(column.text(row)) || "-"),
   }));
   const fitted = fit(
     cells.map(({ column, texts }) => ({
@@ -54,9 +51,7 @@ export function renderTable<T>(columns: readonly Column<T>[], rows: readonly T[]
   );
   const lines: string[] = [];
   if (o.headers) {
-    const heading = fitted.map(({ column, width }) =>
-      cell(column.heading, width, column.right, measure, mark)
-    );
+    const heading = fitted.map(({ column, width }) => cell(column.heading, width, column.right, measure));
     lines.push(o.colours.paint(joined(heading), "bold"));
   }
   rows.forEach((row, i) => {
@@ -64,7 +59,7 @@ export function renderTable<T>(columns: readonly Column<T>[], rows: readonly T[]
       const text = texts[i] ?? "";
       const parts = column.wraps ? wrapTo(text, width, measure) : [text];
       const style = column.style?.(row);
-      return parts.map((part) => painted(cell(part, width, column.right, measure, mark), style, o.colours));
+      return parts.map((part) => painted(cell(part, width, column.right, measure), style, o.colours));
     });
     const height = Math.max(1, ...columns.map((parts) => parts.length));
     for (let n = 0; n < height; n++) {
@@ -130,9 +125,8 @@ function cell(
   width: number,
   right: boolean | undefined,
   measure: Measure,
-  mark: string,
 ): string {
-  const fitting = cut(text, width, measure, mark);
+  const fitting = cut(text, width, measure);
   const blank = " ".repeat(Math.max(0, width - measure(fitting)));
   return right ? blank + fitting : fitting + blank;
 }

@@ -2,7 +2,6 @@
 import { VirtxError } from "../../model/error.ts";
 import { reasonOf } from "../../posix/reason.ts";
 import { Colours } from "./colours.ts";
-import { ascii, asciiSigns, isUtf8 } from "./locale.ts";
 
 /** A stream that can be a terminal: Deno.stdout, Deno.stderr, or their replacement in a test. */
 export interface Stream {
@@ -16,8 +15,6 @@ export interface TerminalOptions {
   readonly colour: boolean;
   /** Returns the columns and rows of the terminal, or 0 if they are unknown. */
   readonly size: () => { readonly columns: number; readonly rows: number };
-  /** Whether texts for people can have more than ASCII. True by default. */
-  readonly utf8?: boolean;
   /** The variable TERM. The cursor can be moved unless it is given as undefined, empty or "dumb". */
   readonly term?: string | undefined;
   /** Whether the stream was already closed when the program started. The runtime hides that. */
@@ -80,30 +77,16 @@ export class Terminal {
     return this.#failure;
   }
 
-  /**
-   * A text for people as it will be written. If the locale only has ASCII, a terminal gets nothing else. In a
-   * pipe, names stay as they are, because programs may read them.
-   */
-  shown(text: string): string {
-    if (this.#o.utf8 ?? true) return text;
-    return this.isTerminal ? ascii(text) : asciiSigns(text);
-  }
-
-  /** Writes a text for people. See {@link data} about failures. */
-  write(text: string): void {
-    this.data(this.shown(text));
-  }
-
-  /** Writes a line for people. */
+  /** Writes a line. See {@link write} about failures. */
   line(text = ""): void {
     this.write(`${text}\n`);
   }
 
   /**
-   * Writes a text for programs, unchanged. Never throws, so that changes under way are not disturbed: after a
-   * failure, which {@link failure} has, nothing more is written. It is no failure if the reader has gone.
+   * Writes a text in UTF-8. Never throws, so that changes under way are not disturbed: after a failure, which
+   * {@link failure} has, nothing more is written. It is no failure if the reader has gone.
    */
-  data(text: string): void {
+  write(text: string): void {
     let bytes = new TextEncoder().encode(text);
     if (this.#o.isClosed && bytes.length > 0) this.#failure ??= outputError(undefined, "it is closed");
     while (bytes.length > 0 && !this.isClosed) {
@@ -123,7 +106,7 @@ export class Terminal {
 export function terminalOf(stream: Stream, colour: boolean): Terminal {
   const env = (name: string) => Deno.env.get(name);
   const isClosed = stream === Deno.stdout && env("VIRTX_STDOUT") === "closed"; // see launcher.sh
-  return new Terminal({ stream, colour, size: consoleSize, utf8: isUtf8(env), term: env("TERM"), isClosed });
+  return new Terminal({ stream, colour, size: consoleSize, term: env("TERM"), isClosed });
 }
 
 function consoleSize(): { columns: number; rows: number } {

@@ -28,17 +28,16 @@ export const ELLIPSIS = "…";
 
 /**
  * Cuts a text to a width, between characters.
- * @param mark is added to a text that was cut, if there is room for it beside a character
+ * @param mark is added to a text that was cut
  */
 export function cut(text: string, width: number, measure: Measure, mark = ELLIPSIS): string {
   if (measure(text) <= width) return text;
-  const end = mark.length < width || mark === ELLIPSIS ? mark : "";
   let kept = "";
   for (const { segment } of new Intl.Segmenter().segment(text)) {
-    if (measure(kept + segment) + end.length > width) break;
+    if (measure(kept + segment) + mark.length > width) break;
     kept += segment;
   }
-  return kept + end;
+  return kept + mark;
 }
 
 /**

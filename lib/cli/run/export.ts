@@ -48,7 +48,7 @@ export async function run(
     }
   } else if (isForPeople(context.options.format)) {
     const out = printer.raw(), text = objects.map((object) => printYaml(object, false)).join("---\n");
-    out.data(out.isTerminal ? sanitizeLines(text) : text);
+    out.write(out.isTerminal ? sanitizeLines(text) : text);
   } else {printer.collect({
       name: ({ kind, name }) => `${kind}/${name}`,
       record: (object) => object,

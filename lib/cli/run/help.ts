@@ -20,6 +20,6 @@ export async function run({ catalogue, printer, program }: Context, input: Input
     throw new VirtxError("invalid", `There is no command ${JSON.stringify(words.join(" "))}`);
   }
   const out = printer.terminal;
-  await printer.text(out.shown(help(request.about, { catalogue, program, out })));
+  await printer.text(help(request.about, { catalogue, program, out }));
   return ExitCode.ok;
 }

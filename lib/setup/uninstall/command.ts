@@ -53,7 +53,7 @@ async function run(
   let hasObstacle = false;
   const review = async (findings: readonly Finding[]): Promise<boolean> => {
     hasObstacle = findings.some(isObstacle);
-    if (json) out.data(JSON.stringify({ destination, findings }, undefined, 2) + "\n");
+    if (json) out.write(JSON.stringify({ destination, findings }, undefined, 2) + "\n");
     else explain(findings, out);
     if (isDryRun || hasObstacle) return false;
     const question = isForLibvirt ? "Remove virtxd from this host?" : `Prepare this host for ${destination}?`;

@@ -30,7 +30,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     throw new VirtxError("invalid", "The passphrases do not match; nothing was written");
   }
   const text = await sealBackup(backup, passphrase);
-  if (path === "-") context.printer.raw().data(text);
+  if (path === "-") context.printer.raw().write(text);
   else {
     using files = UserFiles.open();
     files.create(path, text);

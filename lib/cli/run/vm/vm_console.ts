@@ -10,7 +10,6 @@ import { Session, type SessionEnd } from "../../console/session.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
 import type { Input } from "../../core/input.ts";
-import { isDocument } from "../../output/format.ts";
 import { sanitize } from "../../output/sanitize.ts";
 
 /** `vm console`. The guest's output goes to the terminal unchanged, because that is what a console is for. */
@@ -23,8 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const { server } = cluster;
   if (input.flag("log")) {
     const text = plainText(await consoleLog(server, uuid)).trimEnd();
-    const log = text && `${text}\n`;
-    await printer.text(isDocument(options.format) ? log : printer.terminal.shown(log));
+    await printer.text(text && `${text}\n`);
     return ExitCode.ok;
   }
   const out = printer.raw();

@@ -21,7 +21,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const text = await printDefinition(def, formatFlag(input, context), { comments: input.flag("comments") });
   const out = context.printer.raw();
-  out.data(out.isTerminal ? sanitizeLines(text) : text);
+  out.write(out.isTerminal ? sanitizeLines(text) : text);
   return ExitCode.ok;
 }
 

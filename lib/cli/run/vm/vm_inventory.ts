@@ -31,6 +31,6 @@ export async function run(context: Context): Promise<ExitCode> {
   );
   if (context.options.format.kind === "yaml") {
     await context.printer.one({ name: String, record: () => ({ ...inventory }) }, inventory, String);
-  } else context.printer.raw().data(JSON.stringify(inventory, null, 2) + "\n");
+  } else context.printer.raw().write(JSON.stringify(inventory, null, 2) + "\n");
   return ExitCode.ok;
 }

@@ -45,7 +45,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const file = input.string("file") ?? "import-plan.yaml";
   if (file === "-") {
     const out = context.printer.raw();
-    out.data(out.isTerminal ? out.shown(printPlan(survey)) : printPlan(survey));
+    out.write(printPlan(survey));
     return ExitCode.ok;
   }
   await context.printer.list(CANDIDATE_VIEW, survey.vms);

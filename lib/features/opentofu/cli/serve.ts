@@ -25,7 +25,7 @@ export async function serve(
     provider.forgetCompletedCreations();
     finished.resolve();
   });
-  context.out.data(`1|${PROTOCOL_VERSION}|tcp|${server.address}|grpc|${server.certificate}\n`);
+  context.out.write(`1|${PROTOCOL_VERSION}|tcp|${server.address}|grpc|${server.certificate}\n`);
   await finished.promise;
   return ExitCode.ok;
 }

@@ -4,7 +4,6 @@ import * as fc from "fast-check";
 import stringWidth from "string-width";
 import { Colours } from "../../../../lib/cli/output/colours.ts";
 import { parseFormat } from "../../../../lib/cli/output/format.ts";
-import { ascii } from "../../../../lib/cli/output/locale.ts";
 import { jsonText } from "../../../../lib/cli/output/printer.ts";
 import { sanitize, sanitizeLines } from "../../../../lib/cli/output/sanitize.ts";
 import { type Column, renderTable } from "../../../../lib/cli/output/table.ts";
@@ -146,15 +145,4 @@ Deno.test("sentences in the last column go on below rather than being cut, and s
   for (let width = 8; width < 40; width++) {
     for (const line of lines(width)) assert.ok(line.length <= width, line);
   }
-});
-
-Deno.test("where only ASCII is shown, columns are as wide as their stand-ins", () => {
-  const lines = renderTable(COLUMNS, [{ name: "日本", state: "a → b", size: 1 }], {
-    headers: false,
-    width: undefined,
-    colours: new Colours(false),
-    measure: (text) => text.length,
-    shown: ascii,
-  });
-  assert.equal(lines, "\\u{65e5}\\u{672c}  a -> b  1\n");
 });
