@@ -9,7 +9,7 @@ import { isUuid } from "../model/uuid.ts";
  */
 
 /** The pattern of {@link isUuid}. */
-export const UUID_PATTERN = "^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$";
+const UUID_PATTERN = "^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$";
 
 /** Requests may have upper case as well. */
 const UUID_ANY_CASE = UUID_PATTERN.replaceAll("a-f", "a-fA-F");

@@ -5,7 +5,7 @@ import { msg, safe } from "../../model/message.ts";
 import { check } from "../../wire/check.ts";
 
 /** The result for a URL without a query. */
-export const NO_QUERY: Readonly<Record<string, never>> = Object.freeze({});
+const NO_QUERY: Readonly<Record<string, never>> = Object.freeze({});
 
 const NO_DRY_RUN = "is not possible with this operation, so nothing was done";
 

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { printParseErrorCode, visit } from "jsonc-parser";
+import { type JSONVisitor, type ParseOptions, printParseErrorCode, visit } from "jsonc-parser";
 import { MAX_DEPTH, placeAt, SyntaxMistake } from "./syntax.ts";
+
+/** The library declares a result of any type, which says nothing. */
+const visitJson: (text: string, visitor: JSONVisitor, options: ParseOptions) => void = visit;
 
 const BAD_TEXT = "must be text without control characters or invalid escapes";
 
@@ -34,7 +37,7 @@ export function parseJson(text: string): unknown {
     if (open.length > MAX_DEPTH) refuse(offset, "is nested too deeply");
     open.push(keys);
   };
-  visit(text, {
+  visitJson(text, {
     onObjectBegin: (offset) => enter(offset, new Set()),
     onArrayBegin: (offset) => enter(offset),
     onObjectEnd: () => open.pop(),
