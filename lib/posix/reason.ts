@@ -101,7 +101,7 @@ const CONNECTIONS: readonly (readonly [RegExp, string])[] = [
   [/invalid peer certificate: (\w+)|certificate signature failure|self-signed certificate/i, NOT_TRUSTED],
   [/unable to (verify the first|get (local )?issuer) certificate/i, NOT_TRUSTED],
   [
-    /invalid HTTP version|invalid HTTP (status|header)|invalid content-length|Invalid ?Chunk ?Size|Parse Error|status provided/i,
+    /invalid HTTP version|invalid HTTP (status|header)|invalid content-length|InvalidChunkSize|Parse Error|status provided/i,
     NO_HTTP,
   ],
   [

@@ -56,7 +56,7 @@ Deno.test("failures on a unix socket say whether the request may have arrived", 
       ["SSH-2.0\r\n", "it does not speak HTTP"],
       [`${head}no header\r\n\r\n`, "it does not speak HTTP"],
       [`${head}content-length: -1\r\n\r\n`, "it does not speak HTTP"],
-      [`${head}transfer-encoding: chunked\r\n\r\nxyz\r\n`, "it does not speak HTTP"],
+      [`${head}transfer-encoding: chunked\r\n\r\nxyz\r\n`, "the server hung up"],
     ]
   ) assert.deepEqual(await answered([encode(answer)], failure), ["unreachable", reason, false], answer);
 });
