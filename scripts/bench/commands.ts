@@ -14,8 +14,8 @@ const ROUNDS = 9;
 const MOST = 1.1;
 
 /**
- * Everyday commands against the previous release, each version with its own host, client and daemon. Unlike with
- * `--against`, they take turns command by command, and the release needs no such script.
+ * Everyday commands against the previous release, each version with its own host, client and daemon. Unlike
+ * with `--against`, they take turns command by command, and the release needs no such script.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {

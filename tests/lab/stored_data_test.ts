@@ -286,7 +286,7 @@ async function opensFormatsOfSeventh(
 
 const [FIRST_RELEASE = "", ...LATER_RELEASES] = recordedReleases();
 
-// That release has no numbered format, certificates or leases. Its state.json has the lines that made the data.
+// That release has no numbered format, certificates or leases. Its state.json says how it was made.
 Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
   const state = recording<StoredState>("state.json", FIRST_RELEASE);
   await using lab = await TestLab.up({
@@ -310,7 +310,7 @@ Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
   });
 
   await t.step("a VM that libvirt has lost returns from the registry", async () => {
-    await must("virtx vm register $(cat unregistered.uuid) --host virt1 && has unregistered 0 3");
+    await must("virtx vm register $(cat unregistered.uuid) --host virt1 --yes && has unregistered 0 3");
   });
 
   await t.step("a VM starts with its UEFI variables", async () => {

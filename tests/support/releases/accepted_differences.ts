@@ -8,7 +8,10 @@ type Recording = Script["name"] | "effects" | "api" | "commands" | "settings";
  * exactly these, and each needs an entry in the release notes. The next recording empties the lists.
  */
 export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>> = {
-  api: ["schema DomainLook is gone"],
+  api: [
+    "ReplicaCommit body.verification is required", // only remotes call it, and 0.7.0 always sends this
+    "schema DomainLook is gone",
+  ],
   commands: [
     "vm list --runstate=running",
     "vm get x --runstate",
@@ -16,9 +19,10 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
     "--compat=0.2",
     "--compat=0.3",
   ],
-  settings: [],
+  settings: ["compat is gone"],
   session: [
     "virtx vm get web1 --runstate -o wide: exits with 64 instead of 0",
+    "virtx notify get pulse -o json: lacks $.except[]: string", // a heartbeat no longer has the filler "*"
     "virtxd uninstall --downgrade 0.6.0 --dry-run: exits with 64 instead of 1",
   ],
   sites: [],

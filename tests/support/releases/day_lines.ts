@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Calls of scoped tokens and scripts, on one host. Where a value matters, grep turns it into an exit code. */
+/** Calls of scoped tokens, on one host. Where a value matters, grep turns it into an exit code. */
 
 const SMALL = "--memory 64MiB --cpu-model maximum";
 const TEAM = "VIRTX_CONFIG=$PWD/team/config.toml virtx";

@@ -102,7 +102,7 @@ function missing({ line, code, shape }: Exchange, now: CommandOutput): string[] 
   return shape.filter((fact) => !facts.has(fact)).map((fact) => `${line}: lacks ${fact}`);
 }
 
-/** Runs a recorded line. One that only reads is repeated for up to `lagMs`, until only `accepted` is missing. */
+/** Runs a recorded line. One that only reads is repeated for up to `lagMs`, until it is as expected. */
 async function rerun(
   desk: Desk,
   exchange: Exchange,
