@@ -38,7 +38,7 @@ const VERSION_BEFORE = "tests/long/support/version_before.ts";
 
 /** Files that install a new Debian. Only one at a time can use their cache of packages. */
 const INSTALLING =
-  /^tests\/(fresh\/.*|(long\/(host|repositories)|platforms\/(demo|distribution|packages|sudo))_test\.ts)$/;
+  /^tests\/(fresh\/.*|platforms\/(demo|distribution|host|packages|repositories|sudo)_test\.ts)$/;
 
 /** Files that fail beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =

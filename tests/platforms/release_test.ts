@@ -10,7 +10,7 @@ import { SigningKey } from "../../scripts/release/signing_key.ts";
 import { addRelease } from "../../scripts/release/site.ts";
 import { condaProgram } from "../../scripts/test/conda.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { cloneTo, MAINTAINER, taskRelease, writeThrowawayKey } from "./support/release/maintainer.ts";
+import { cloneTo, MAINTAINER, taskRelease, writeThrowawayKey } from "../long/support/release/maintainer.ts";
 
 const { version } = project;
 const RPMS = [`virtxd-${version}-1.aarch64.rpm`, `virtxd-${version}-1.x86_64.rpm`];

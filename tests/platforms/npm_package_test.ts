@@ -12,7 +12,11 @@ import { grantAccess } from "../lab/support/remote_client.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { REQUIRED_PROVIDERS, TOFU_ENV, Workspace } from "../support/opentofu.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { installSshServer, shareSshKey, startNativeGuest } from "./features/tunnels/support/native_guest.ts";
+import {
+  installSshServer,
+  shareSshKey,
+  startNativeGuest,
+} from "../long/features/tunnels/support/native_guest.ts";
 import { tofuProgram } from "../../scripts/test/opentofu.ts";
 
 Deno.test("a pipeline uses the npm package with three variables", async (t) => {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { freePort } from "../support/free_port.ts";
 import { TempDir } from "../support/temp_dir.ts";
-import { cloneTo, taskRelease, writeThrowawayKey } from "./support/release/maintainer.ts";
-import { useRepositories } from "./support/release/user.ts";
+import { cloneTo, taskRelease, writeThrowawayKey } from "../long/support/release/maintainer.ts";
+import { useRepositories } from "../long/support/release/user.ts";
 
 const CHECKS: readonly string[] = [
   "apt would install a whole host",
