@@ -3,21 +3,22 @@
 import assert from "node:assert/strict";
 import { NumberingGuest } from "../lab/support/numbering_guest.ts";
 import { LOCAL_POOL, writingLab } from "../lab/support/writing_lab.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 const REMEDY = /virtx vm update \w+ --disk \/\S+\.qcow2,bandwidth=1MiB,iops=\d+/;
 const PROBLEMS = "virtx problem list -o json";
+/** The jobs that mirror a disk on its host. Each has a VM of its name. */
+const MIRRORS = [
+  ["move", "vm move-disk move /vms/ds/move.qcow2 /vms/ds/moved.qcow2"],
+  ["merge", "snapshot delete merge a --yes"],
+] as const;
 
 Deno.test("a copy that cannot catch up names the limit to set", async (t) => {
   await using lab = await writingLab();
   const { one, two } = lab;
 
   // The guest dirties 4.6 MiB/s, or half of that on a busy machine. The copies get 1 MiB/s.
-  for (
-    const [name, line] of [
-      ["move", "vm move-disk move /vms/ds/move.qcow2 /vms/ds/moved.qcow2"],
-      ["merge", "snapshot delete merge a --yes"],
-    ] as const
-  ) {
+  for (const [name, line] of sampleOf(MIRRORS, 1)) {
     await t.step(`a ${name} is a problem until it is cancelled`, async () => {
       const vm = await NumberingGuest.create(one, name, {
         disk: `/vms/ds/${name}.qcow2`,

@@ -5,6 +5,7 @@ import { installServingGuest } from "../lab/support/lab_daemon.ts";
 import { Lun } from "../lab/support/lun.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { checkDocument, DOCUMENT_FORMATS, LAB_CASES, LOST_HOST_CASES } from "../support/cli_documents.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 const PATIENCE_MS = 300_000;
 const PREPARATION = `
@@ -16,7 +17,8 @@ virtx vm create --name web1 --host virt1 --cpu-model maximum --memory 384MiB --n
   --disk path=/vms/ds/web1.qcow2,man=managed --start
 `;
 
-for (const format of DOCUMENT_FORMATS) {
+// The formats share all but their last step, which the unit test checks for both.
+for (const format of sampleOf(DOCUMENT_FORMATS, 1)) {
   Deno.test(`-o ${format} prints one document for the commands that need real hosts`, async (t) => {
     await using lun = await Lun.create(8, "naa.600140500000000000000000000000d5");
     await using lab = await TestLab.up({ hosts: 2, secure: true, sanlock: true });

@@ -7,23 +7,31 @@ import {
 } from "../support/hostile/hostile_files.ts";
 import { tryHostileRecords } from "../support/hostile/hostile_records.ts";
 import { tryHostileTexts } from "../support/hostile/hostile_texts.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 
 // The same as tests/unit/hostile_input_test.ts and tests/lab/hostile_input_test.ts, with more of everything.
 
-Deno.test("20,000 hostile texts in definitions", async () => {
-  await tryHostileTexts(20_000);
+const TEXTS = IS_LONG ? 20_000 : 1_000;
+const FILES = IS_LONG ? 700 : 120;
+const RECORDS = IS_LONG ? 10_000 : 500;
+
+Deno.test("hostile texts in definitions are refused, or kept as they are", async () => {
+  await tryHostileTexts(TEXTS);
 });
 
-Deno.test("2,000 damaged files on the shared storage", async (t) => {
-  await t.step("definitions", () => tryHostileDefinitionFiles(700));
-  await t.step("unfinished changes", () => tryHostileJournalFiles(700));
-  await t.step("who has access", () => tryHostileTokenFiles(700));
+Deno.test("damaged files on the shared storage have no effect", async (t) => {
+  await t.step("definitions", () => tryHostileDefinitionFiles(FILES));
+  await t.step("unfinished changes", () => tryHostileJournalFiles(FILES));
+  await t.step("who has access", () => tryHostileTokenFiles(FILES));
 });
 
-Deno.test("10,000 hostile records", async () => {
-  await tryHostileRecords(10_000);
+Deno.test("hostile records are not accepted", async () => {
+  await tryHostileRecords(RECORDS);
 });
 
-Deno.test("1,000 hostile texts, and hostile paths and images, on a real host", async (t) => {
-  await tryHostileHost(t, 1_000);
-});
+// The lab test is its short form.
+if (IS_LONG) {
+  Deno.test("a real host refuses hostile texts, paths and images, or has them as they were sent", async (t) => {
+    await tryHostileHost(t, 1_000);
+  });
+}

@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { borrowLab } from "../lab/support/shared_lab.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 import { CHANGES, randomChanges, WALKED_VM, WalkedVm } from "./support/field_walk.ts";
+
+const COMBINATIONS = IS_LONG ? 30 : 6;
 
 Deno.test("every field of a definition takes effect in the real libvirt, or is refused", async (t) => {
   await using lab = await borrowLab({ hosts: 1 });
@@ -19,7 +22,7 @@ Deno.test("every field of a definition takes effect in the real libvirt, or is r
   });
 
   await t.step("random combinations take effect, in an update and in a new VM", async () => {
-    for (const change of await randomChanges(30)) {
+    for (const change of await randomChanges(COMBINATIONS)) {
       assert.doesNotMatch(await vm.update(change) ?? "", /libvirt on this host sets/, change.what);
     }
     const { def } = vm;

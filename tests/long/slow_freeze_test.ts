@@ -8,8 +8,11 @@ import { consistencies, startWithFileSystem } from "../lab/support/freezing_gues
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 const CACHED_MIB = 35;
+/** The commands that freeze a guest. */
+const COPIES = ["snapshot create web1 cancelled", "vm backup web1", "vm clone web1 copy"];
 
 Deno.test("a slow freeze is awaited, and thawed whatever becomes of its operation", async (t) => {
   const step = dependentSteps(t);
@@ -65,7 +68,7 @@ Deno.test("a slow freeze is awaited, and thawed whatever becomes of its operatio
     await requireThawed();
   });
 
-  for (const command of ["snapshot create web1 cancelled", "vm backup web1", "vm clone web1 copy"]) {
+  for (const command of sampleOf(COPIES, 1)) {
     await step(`${command} can be cancelled, and the guest is a problem until it is thawed`, async () => {
       await fillCache();
       const copying = one.sh(`virtx ${command}`);
