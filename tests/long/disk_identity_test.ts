@@ -2,25 +2,35 @@
 /** Short, scripted walks with unmanaged and kept disks. Each could end with the wrong data. */
 import { type ActionName, walk } from "../lab/support/data_model/walk.ts";
 
-const FAULTS: readonly { name: string; opening: ActionName[] }[] = [
+/** Each walk needs a lab, so it tries all faults that one VM can meet in turn. */
+const WALKS: readonly { faults: string[]; opening: ActionName[] }[] = [
   {
-    name: "after a restore, apply attaches the former file of an unmanaged disk",
-    opening: ["createWithOwnFile", "backupLasting", "restoreInPlace", "applyEarlierExport"],
+    faults: [
+      "after a restore, apply attaches the former file of an unmanaged disk",
+      "a restored unmanaged disk is deleted with its VM",
+    ],
+    opening: ["createWithOwnFile", "backupLasting", "restoreInPlace", "applyEarlierExport", "deleteLasting"],
   },
   {
-    name: "a restored unmanaged disk is deleted with its VM",
-    opening: ["createWithOwnFile", "backupLasting", "restoreInPlace", "deleteLasting"],
+    faults: [
+      "a restore of only unmanaged disks has no undo",
+      "a deleted VM with two threads per core cannot be restored",
+    ],
+    opening: [
+      "importFromVirsh",
+      "backupLasting",
+      "restoreInPlace",
+      "undoRestore",
+      "deleteThenRestore",
+      "applyEarlierExport",
+    ],
   },
   {
-    name: "a restore of only unmanaged disks has no undo",
-    opening: ["importFromVirsh", "backupLasting", "restoreInPlace", "undoRestore"],
-  },
-  {
-    name: "a restore does not name the newer kept disk",
+    faults: ["a restore does not name the newer kept disk"],
     opening: ["createForBlue", "deleteThenRestore", "applyEarlierExport"],
   },
   {
-    name: "two kept disks of one name block every create",
+    faults: ["two kept disks of one name block every create"],
     opening: [
       "createForBlue",
       "backupLasting",
@@ -31,26 +41,24 @@ const FAULTS: readonly { name: string; opening: ActionName[] }[] = [
     ],
   },
   {
-    name: "an undelete attaches another VM's file",
-    opening: ["createForBlue", "undeleteAfterPathReuse"],
-  },
-  {
-    name: "a team gets another team's kept disk",
-    opening: ["createForBlue", "deleteLasting", "createForRed"],
-  },
-  {
-    name: "a revert makes a kept disk an orphan",
-    opening: ["createForBlue", "revertPastKeptDisk"],
-  },
-  {
-    name: "a deleted VM with two threads per core cannot be restored",
-    opening: ["importFromVirsh", "deleteThenRestore", "applyEarlierExport"],
+    faults: [
+      "a revert makes a kept disk an orphan",
+      "an undelete attaches another VM's file",
+      "a team gets another team's kept disk",
+    ],
+    opening: [
+      "createForBlue",
+      "revertPastKeptDisk",
+      "undeleteAfterPathReuse",
+      "deleteLasting",
+      "createForRed",
+    ],
   },
 ];
 
 Deno.test("a disk stays the same disk through restores, deletions and reverts", async (t) => {
-  for (const { name, opening } of FAULTS) {
-    await t.step(`never: ${name}`, async () => {
+  for (const { faults, opening } of WALKS) {
+    await t.step(`never: ${faults.join("; ")}`, async () => {
       await walk({ seed: 1, steps: opening.length, opening, actions: [], killRate: 0 });
     });
   }

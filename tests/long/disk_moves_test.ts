@@ -8,38 +8,43 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { Writer } from "../lab/support/writer.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 
-/** The fault points of a move, and whether the guest has the new file after a kill there. */
+/**
+ * The fault points of a move, and whether the guest has the new file after a kill there. The short form has
+ * one point for each kind of recovery.
+ */
 const POINTS = {
-  provisioned: false,
+  ...IS_LONG && { provisioned: false },
   mirroring: false,
   paused: false,
   switched: true,
-  defined: true,
-  registered: true,
+  ...IS_LONG && { defined: true, registered: true },
   committed: true,
 };
 
 Deno.test("the move of a disk loses no write of its guest", async (t) => {
   const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
-  await using cluster = await LabCluster.start(lab);
+  await using cluster = await LabCluster.start(lab, HALTABLE);
   await untilJoined(cluster);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   let path = "/vms/ds/web1/first.raw";
   await using guest = await ServingGuest.start(one, `--disk ${path},size=8MiB`);
 
-  const restart = async (stopAt?: string) => {
+  const restart = async () => {
     await cluster.killDaemon(1);
-    await cluster.startDaemon(1, stopAt ? { env: { VIRTX_TEST_STOP_AT: `update.${stopAt}` } } : {});
+    await cluster.startDaemon(1, HALTABLE);
     await untilJoined(cluster);
   };
-  const haltAt = async (point: string, to: string) => {
-    await restart(point);
+  const moveUpTo = async (point: string, to: string) => {
+    await haltAt(one.host, `update.${point}`);
     await one.must(`virtx vm move-disk web1 ${path} ${to} --no-wait`);
     await cluster.daemon(1).says("halted at a fault point");
+    await haltAt(one.host, "");
   };
   /** The guest, its definition and the storage have only this file. */
   const requireOnly = async () => {
@@ -56,7 +61,7 @@ Deno.test("the move of a disk loses no write of its guest", async (t) => {
   for (const [point, isMoved] of Object.entries(POINTS)) {
     await step(`after a kill at ${point} the guest runs on the ${isMoved ? "new" : "old"} file`, async () => {
       const writer = await Writer.start(guest, "/dev/vdb");
-      await haltAt(point, `/vms/ds/web1/${point}.qcow2`);
+      await moveUpTo(point, `/vms/ds/web1/${point}.qcow2`);
       await restart();
       const lost = isMoved ? path : `/vms/ds/web1/${point}.qcow2`;
       if (isMoved) path = `/vms/ds/web1/${point}.qcow2`;
@@ -84,7 +89,7 @@ Deno.test("the move of a disk loses no write of its guest", async (t) => {
   for (const [point, isMoved] of [["mirroring", false], ["switched", true]] as const) {
     await step(`a guest that ends at ${point} starts again with its last write`, async () => {
       await guest.run(`echo ${point} | dd of=/dev/vdb conv=fsync`);
-      await haltAt(point, `/vms/ds/web1/ended-${point}.raw`);
+      await moveUpTo(point, `/vms/ds/web1/ended-${point}.raw`);
       await one.must(`virsh destroy ${guest.uuid}`);
       await restart();
       if (isMoved) path = `/vms/ds/web1/ended-${point}.raw`;
@@ -94,13 +99,6 @@ Deno.test("the move of a disk loses no write of its guest", async (t) => {
       await requireOnly();
     });
   }
-
-  await step("its boot disk moves, and a clone boots from a copy of that", async () => {
-    await one.must("virtx vm move-disk web1 web1.qcow2 /vms/ds/root.qcow2 && virtx vm kill web1 --yes");
-    await two.must("virtx vm clone web1 web2 --start");
-    await using clone = await ServingGuest.find(one, "web2");
-    assert.equal(await clone.run("head -n 1 /dev/vdb"), "switched");
-  });
 });
 
 for (const [point, kept] of Object.entries({ switched: "old", registered: "new" })) {

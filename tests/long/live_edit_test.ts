@@ -8,21 +8,47 @@ import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { DATA, EDITABLE, editGuest } from "../lab/support/live_edit_steps.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 
-/** The fault points of an update that gives a guest one disk and takes another. */
-const POINTS = ["taken", "guest_changed", "provisioned", "defined", "registered", "committed", "deleted"];
+/**
+ * The fault points of an update that gives a guest one disk and takes another. The short form has one point
+ * for each kind of recovery.
+ */
+const POINTS = IS_LONG
+  ? ["taken", "guest_changed", "provisioned", "defined", "registered", "committed", "deleted"]
+  : ["taken", "guest_changed", "defined", "committed"];
+const FIRMWARE = IS_LONG ? "uefi" : "bios";
 
-Deno.test("a guest with UEFI and leases is changed while it runs", async (t) => {
+Deno.test("a guest with leases is changed while it runs", async (t) => {
   const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
-  await using cluster = await LabCluster.start(lab);
+  await using cluster = await LabCluster.start(lab, HALTABLE);
   await untilJoined(cluster);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  await using guest = await ServingGuest.start(one, `${EDITABLE} --firmware uefi`);
+  await using guest = await ServingGuest.start(one, `${EDITABLE} --firmware ${FIRMWARE}`);
   const { uuid } = guest;
   const leases = [uuid, leaseKey("/vms/ds/web1.qcow2"), leaseKey(DATA)].sort();
-  await editGuest(step, guest);
+  /** Kills the daemon of the guest's second host, which has halted. */
+  const restart = async (): Promise<void> => {
+    await cluster.killDaemon(2);
+    await haltAt(two.host, "");
+    await cluster.startDaemon(2, HALTABLE);
+    await untilJoined(cluster);
+  };
+
+  // The lab test of this name makes all these changes with BIOS.
+  if (IS_LONG) await editGuest(step, guest);
+  else {
+    await step("it gets a disk, an interface and memory", async () => {
+      const more = `--disk ${DATA},size=8MiB --net bridge=br0,mac=52:54:00:00:13:01 --memory 640MiB`;
+      await one.must(`virtx vm update web1 --apply now-or-refuse ${more}`);
+      await guest.shows("ls /sys/class/net /sys/block", /vdb.*eth1/);
+      await guest.run("echo precious > /dev/vdb; sync");
+      await one.shows(`virsh dumpxml ${uuid}`, new RegExp(`<currentMemory unit='KiB'>${640 * 1024}<`));
+    });
+  }
 
   await step("a dry run refuses to plug in what the update would", async () => {
     const update = "virtx vm update web1 --disk /vms/ds/late.raw,size=4MiB", image = "/vms/ds/web1.qcow2";
@@ -56,15 +82,12 @@ Deno.test("a guest with UEFI and leases is changed while it runs", async (t) => 
   for (const point of POINTS) {
     await step(`after a kill at ${point} no disk of the guest is lost, and pending is true`, async () => {
       const [old] = await disksOf("--inactive");
-      await cluster.startDaemon(2, { env: { VIRTX_TEST_STOP_AT: `update.${point}` } });
-      await untilJoined(cluster);
+      await haltAt(two.host, `update.${point}`);
       await two.must(
         `virtx vm update web1 --remove-disk ${old} --storage --disk /vms/ds/web1/swap-${point}.raw,size=4MiB --no-wait`,
       );
       await cluster.daemon(2).says("halted at a fault point");
-      await cluster.killDaemon(2);
-      await cluster.startDaemon(2);
-      await untilJoined(cluster);
+      await restart();
       const [live, defined] = [await disksOf(""), await disksOf("--inactive")];
       assert.equal(defined.length, 1);
       assert.deepEqual(live.filter((path) => !defined.includes(path)), []);
@@ -81,14 +104,11 @@ Deno.test("a guest with UEFI and leases is changed while it runs", async (t) => 
 
   await step("after a kill, an image that the guest has got stays in the definition", async () => {
     const image = "/vms/ds/web1/found.raw";
-    await cluster.startDaemon(2, { env: { VIRTX_TEST_STOP_AT: "update.guest_changed" } });
-    await untilJoined(cluster);
+    await haltAt(two.host, "update.guest_changed");
     await two.must(`truncate -s 1M ${image} && virtx vm update web1 --disk path=${image} --no-wait`);
     await cluster.daemon(2).says("halted at a fault point");
     assert.match(await two.must(`grep -rl ${image} /vms/xml`), new RegExp(uuid), "other hosts know it");
-    await cluster.killDaemon(2);
-    await cluster.startDaemon(2);
-    await untilJoined(cluster);
+    await restart();
     await two.shows("virtx vm export web1", /found\.raw/);
     assert.deepEqual(await guest.pending(), []);
   });

@@ -9,6 +9,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { secureLab } from "../lab/support/secured_hosts.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { Writer } from "../lab/support/writer.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
@@ -206,14 +207,14 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
   await using drives = new Drives();
   await using lab = await TestLab.up({ hosts: 2 });
   await drives.mount(lab, 1);
-  await using cluster = await LabCluster.start(lab);
+  await using cluster = await LabCluster.start(lab, HALTABLE);
   const desks = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`);
   const other = () => desks[2 - vm.at] as CliHost;
   const migrate = vm.line("vm migrate --copy-disks");
   const refusal = async () => (await vm.desk.sh(migrate)).stderr;
-  const haltAt = async (n: number, point: string) => {
-    await cluster.startDaemon(n, { env: { VIRTX_TEST_STOP_AT: point } });
+  const migrateUpTo = async (n: number, point: string) => {
+    await haltAt(lab.host(n), point);
     await vm.desk.shows(`${migrate} --dry-run && echo fits`, /^fits$/m);
     await vm.desk.must(`${migrate} > said 2>&1 &`);
     await cluster.daemon(n).says("halted at a fault point").catch(async (error) =>
@@ -221,6 +222,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
         `${error}\n${await vm.desk.must("cat said")}${cluster.daemon(n).process.output.slice(-3_000)}`,
       )
     );
+    await haltAt(lab.host(n), "");
   };
   /** Waits until one host has the guest and its files, and the other one nothing. */
   const settled = async () => {
@@ -258,24 +260,24 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
   for (const [whose, point = ""] of points) {
     await step(`virtxd of the ${whose} is killed at ${point}`, async () => {
       const n = whose === "source" ? vm.at : 3 - vm.at;
-      await haltAt(n, point);
+      await migrateUpTo(n, point);
       // The guest writes at the target now. If that were lost, a start here must not find old data.
       if (point === "migrate.resumed") assert.match(await vm.desk.must(FILES), NONE);
       await cluster.killDaemon(n);
-      await cluster.startDaemon(n);
+      await cluster.startDaemon(n, HALTABLE);
       await settled();
     });
   }
 
   await step("the source dies in the copy: the target does not take the VM over", async () => {
-    await haltAt(vm.at, "migrate.prepared");
+    await migrateUpTo(vm.at, "migrate.prepared");
     await lab.host(vm.at).crash();
     await other().shows("virtx host list", /failed/);
     await ageRecords(other().host);
     await other().shows(`virtx vm register ${vm.uuid} --host virt${3 - vm.at} --yes 2>&1`, /unfinished copy/);
     await lab.lab.boot(lab.host(vm.at));
     await drives.mount(lab, vm.at);
-    await cluster.startDaemon(vm.at);
+    await cluster.startDaemon(vm.at, HALTABLE);
     await CliHost.set(cluster, vm.at);
     await other().shows(FILES, NONE);
     await vm.must("vm start");
@@ -284,7 +286,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
 
   await step("the source dies after the copy: an administrator can accept the copies", async () => {
     const [source, target] = [vm.at, other()];
-    await haltAt(source, "migrate.ended");
+    await migrateUpTo(source, "migrate.ended");
     await lab.host(source).crash();
     await target.shows("virtx host list", /failed/);
     await ageRecords(target.host);
@@ -294,7 +296,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     await target.must(`virtx vm resume ${vm.uuid}`);
     await lab.lab.boot(lab.host(source));
     await drives.mount(lab, source);
-    await cluster.startDaemon(source);
+    await cluster.startDaemon(source, HALTABLE);
     await CliHost.set(cluster, source);
     await settled();
   });
@@ -303,7 +305,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
     "no other VM gets an unfinished copy, and it is removed although its VM was deleted",
     async () => {
       const target = 3 - vm.at;
-      await haltAt(target, "arriving.linked");
+      await migrateUpTo(target, "arriving.linked");
       await cluster.killDaemon(target);
       await vm.desk.shows(
         `virtx vm kill ${vm.name} --yes && virtx vm delete ${vm.name} --storage --yes && echo gone`,

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { BLOCK_BYTES, type Content, KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { Ceph } from "../../scripts/lab/ceph.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
@@ -126,16 +127,15 @@ Deno.test("snapshots survive the changes of a running guest's disks", async (t) 
   });
 });
 
-Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
-  await using lab = await TestLab.up({ hosts: 1 });
-  await using cluster = await LabCluster.start(lab);
+/** Steps that move the disk of one guest, which has a snapshot and a backup. */
+async function moveWithSnapshot(t: Deno.TestContext, cluster: LabCluster): Promise<void> {
   const scene = await Scene.start(cluster, "exact");
   const { vm, directory } = scene;
   await vm.must("vm backup");
   await vm.write(20);
   await scene.take("a");
 
-  await t.step("in the next backup, if the disk is back at its path", async () => {
+  await t.step("a backup is whole if the disk is back at its path", async () => {
     await vm.must(`vm move-disk a.qcow2 ${directory}/c.qcow2`);
     await vm.desk.must("virtx trash empty --all --yes");
     await vm.must(`vm move-disk c.qcow2 ${directory}/a.qcow2`);
@@ -144,7 +144,7 @@ Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
     assert.equal((await vm.backups()).at(-1)?.disks[0]?.why, "its changes were not recorded");
   });
 
-  await t.step("around a write that is smaller than a cluster", async () => {
+  await t.step("a move keeps the data around a write that is smaller than a cluster", async () => {
     await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "update.mirroring" } });
     await vm.desk.must(`${vm.line(`vm move-disk a.qcow2 ${directory}/d.qcow2`)} > /dev/null 2>&1 &`);
     await cluster.daemon(1).says("halted at a fault point");
@@ -167,35 +167,54 @@ Deno.test("a live move of a disk with snapshots loses no data", async (t) => {
     assert.equal((await vm.paths())[0], `${directory}/d.qcow2`);
     await scene.end();
   });
-});
+}
 
-Deno.test("a move whose copy lags pauses the guest for a moment, and then ends", async () => {
+Deno.test("a live move of a disk, or the undo of a restore, loses no data", async (t) => {
   await using lab = await TestLab.up({ hosts: 1 });
   await using cluster = await LabCluster.start(lab);
-  const directory = "/vms/ds/lagging";
-  // Only the first and the last block get data. With discard, the hole between them takes no time,
-  // so during the last block the copy seems to be less than a pause from its end.
-  let draws = 0;
-  const vm = await KnownVm.start(cluster, () => draws++ % 3 === 0 ? 0 : 0.99, directory, {
-    second: "b.raw,discard=yes",
-  });
-  await vm.write(2);
-  await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "update.mirroring" } });
-  await vm.desk.must(`(${vm.line(`vm move-disk b.raw ${directory}/c.raw`)}; echo exit $?) > said 2>&1 &`);
-  await cluster.daemon(1).says("halted at a fault point");
-  // The same mirror again, but with 16 s for a block.
-  await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --abort &&
+  await moveWithSnapshot(t, cluster);
+
+  await t.step("a move whose copy lags pauses the guest for a moment, and then ends", async () => {
+    const directory = "/vms/ds/lagging";
+    // Only the first and the last block get data. With discard, the hole between them takes no time,
+    // so during the last block the copy seems to be less than a pause from its end.
+    let draws = 0;
+    const vm = await KnownVm.start(cluster, () => draws++ % 3 === 0 ? 0 : 0.99, directory, {
+      second: "b.raw,discard=yes",
+    });
+    await vm.write(2);
+    await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "update.mirroring" } });
+    await vm.desk.must(`(${vm.line(`vm move-disk b.raw ${directory}/c.raw`)}; echo exit $?) > said 2>&1 &`);
+    await cluster.daemon(1).says("halted at a fault point");
+    // The same mirror again, but with 16 s for a block.
+    await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --abort &&
     virsh blockcopy ${vm.uuid} vdb ${directory}/c.raw --format raw --reuse-external --transient-job \
       --granularity 4096 --buf-size 4096 --bandwidth 4096 --bytes`);
-  await vm.desk.must(`stdbuf -oL virsh event ${vm.uuid} lifecycle --loop --timeout 300 > events 2>&1 &`);
-  cluster.daemon(1).process.kill("SIGCONT");
-  await vm.desk.shows("cat events", /Suspended.*Resumed/s);
-  assert.doesNotMatch(await vm.desk.must("cat said"), /exit/);
-  await vm.write();
-  await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --bandwidth 0`);
-  await vm.desk.shows("cat said", /exit 0/);
-  assert.match(await vm.desk.must(`virsh domstate ${vm.uuid}`), /running/);
-  await new Scene(vm, directory).end();
+    await vm.desk.must(`stdbuf -oL virsh event ${vm.uuid} lifecycle --loop --timeout 300 > events 2>&1 &`);
+    cluster.daemon(1).process.kill("SIGCONT");
+    await vm.desk.shows("cat events", /Suspended.*Resumed/s);
+    assert.doesNotMatch(await vm.desk.must("cat said"), /exit/);
+    await vm.write();
+    await vm.desk.must(`virsh blockjob ${vm.uuid} vdb --bandwidth 0`);
+    await vm.desk.shows("cat said", /exit 0/);
+    assert.match(await vm.desk.must(`virsh domstate ${vm.uuid}`), /running/);
+    await new Scene(vm, directory).end();
+  });
+
+  await t.step("the undo of a restore waits for a backup", async () => {
+    const { vm } = await Scene.start(cluster, "patient");
+    await vm.must("vm backup");
+    await vm.write();
+    for (const line of ["vm stop --force", "backup restore --yes"]) await vm.must(line);
+    await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "backup.copied" } });
+    await vm.must("vm backup --no-wait");
+    await cluster.daemon(1).says("halted at a fault point");
+    await vm.desk.must(`${vm.line("trash restore --yes")} > said 2>&1 &`);
+    await vm.desk.shows("cat said", /it is being backed up; waiting/);
+    cluster.daemon(1).process.kill("SIGCONT");
+    await vm.desk.shows("cat said", /undone/);
+    await vm.check("after the undo");
+  });
 });
 
 /** Each command, whether the VM runs, and the fault points before and after which it holds. */
@@ -209,7 +228,7 @@ const KILLS: readonly (readonly [command: string, runs: boolean, undone: string,
 
 Deno.test("a kill in such a change loses no snapshot and leaves no file", async (t) => {
   await using lab = await TestLab.up({ hosts: 1 });
-  await using cluster = await LabCluster.start(lab);
+  await using cluster = await LabCluster.start(lab, HALTABLE);
   let count = 0;
   for (const [command, runs, undone, finished] of KILLS) {
     for (const point of [undone, ...finished.split(" ")]) {
@@ -227,12 +246,13 @@ Deno.test("a kill in such a change loses no snapshot and leaves no file", async 
         if (!runs) await vm.must("vm kill --yes");
         if (isRevert) await vm.must("backup restore --yes");
         const before = await vm.paths();
-        await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: point } });
+        await haltAt(vm.desk.host, point);
         await vm.desk.must(`${vm.line(command.replace("DIR", directory))} > /dev/null 2>&1 &`);
         await cluster.daemon(1).says("halted at a fault point");
         if (point === "update.mirroring") await vm.write();
         await cluster.killDaemon(1);
-        await cluster.startDaemon(1);
+        await haltAt(vm.desk.host, "");
+        await cluster.startDaemon(1, HALTABLE);
         if (!runs) await vm.must("vm start");
         await vm.desk.shows(`virsh domstate ${vm.uuid}`, /running/);
         assert.deepEqual(await vm.snapshots(), ["a"]);
@@ -283,21 +303,4 @@ Deno.test("snapshots on Ceph survive a restore, and a move needs the flag that d
     assert.doesNotMatch(await desk.cli.must(`virsh dumpxml --inactive ${vm}`), /virtxd-snapshots/);
   }
   await desk.has("back", 4);
-});
-
-Deno.test("the undo of a restore waits for a backup", async () => {
-  await using lab = await TestLab.up({ hosts: 1 });
-  await using cluster = await LabCluster.start(lab);
-  const { vm } = await Scene.start(cluster, "patient");
-  await vm.must("vm backup");
-  await vm.write();
-  for (const line of ["vm stop --force", "backup restore --yes"]) await vm.must(line);
-  await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "backup.copied" } });
-  await vm.must("vm backup --no-wait");
-  await cluster.daemon(1).says("halted at a fault point");
-  await vm.desk.must(`${vm.line("trash restore --yes")} > said 2>&1 &`);
-  await vm.desk.shows("cat said", /it is being backed up; waiting/);
-  cluster.daemon(1).process.kill("SIGCONT");
-  await vm.desk.shows("cat said", /undone/);
-  await vm.check("after the undo");
 });
