@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Debian's qemu-guest-agent in a real guest, which has been made like a VM of an earlier version. */
+/** Debian's qemu-guest-agent in a real guest. */
 import assert from "node:assert/strict";
 import { CliHost, DESK } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
@@ -25,6 +25,12 @@ Deno.test("the agent of a guest tells and does what it is asked, and cannot hold
       new RegExp(`answers.*Guest of the lab.*eth0 +52:54:\\S+ +${address}\\n`, "s"),
     );
     await two.shows("virtx vm get web1", new RegExp(`^Addresses +${address}$`, "m"));
+  });
+
+  await step("any host finds it by its address", async () => {
+    const network = address.replace(/\d+$/, "");
+    await two.shows(`virtx vm list --ip ${network}`, new RegExp(`^web1 .* ${address}`, "m"));
+    assert.equal(await two.must(`virtx vm list --ip ${network}9 -o name`), "");
   });
 
   await step("a key lets its owner log in, until it is removed", async () => {
@@ -99,24 +105,27 @@ Deno.test("the agent of a guest tells and does what it is asked, and cannot hold
     await two.shows("virtx vm guest get web1", /Agent +answers/);
   });
 
-  await step("an old VM is told what it lacks, and gets it by modernize alone", async () => {
-    const remove =
-      '/<channel/,/<.channel>/d; /<input type=.tablet/,/<.input>/d; /<memballoon/,/<.memballoon>/c<memballoon model="none"/>';
-    await one.must(
-      `virtx vm kill web1 --yes && virsh dumpxml ${uuid} | sed '${remove}' | virsh define /dev/stdin`,
-    );
-    await one.must(
-      "virtx vm update web1 --os windows && virtx vm update web1 --os linux && virtx vm start web1",
-    );
-    assert.match(await two.must("virtx vm guest get web1"), /no channel for an agent; virtx vm modernize/);
-    assert.match(await two.must("virtx vm update web1 --memory 256MiB"), /no balloon; virtx vm modernize/);
-    assert.match(
-      await two.must("virtx vm modernize web1"),
-      /a balloon.*a channel.*a tablet.*at its next start/,
-    );
-    assert.equal((await guest.pending()).length, 4);
-    await two.must("virtx vm kill web1 --yes && virtx vm start web1");
-    await two.shows("virtx vm guest get web1", /Agent +answers/);
-    assert.deepEqual(await guest.pending(), []);
-  });
+  await step(
+    "a VM without a channel, a balloon and a tablet is told so, and gets them by modernize alone",
+    async () => {
+      const remove =
+        '/<channel/,/<.channel>/d; /<input type=.tablet/,/<.input>/d; /<memballoon/,/<.memballoon>/c<memballoon model="none"/>';
+      await one.must(
+        `virtx vm kill web1 --yes && virsh dumpxml ${uuid} | sed '${remove}' | virsh define /dev/stdin`,
+      );
+      await one.must(
+        "virtx vm update web1 --os windows && virtx vm update web1 --os linux && virtx vm start web1",
+      );
+      assert.match(await two.must("virtx vm guest get web1"), /no channel for an agent; virtx vm modernize/);
+      assert.match(await two.must("virtx vm update web1 --memory 256MiB"), /no balloon; virtx vm modernize/);
+      assert.match(
+        await two.must("virtx vm modernize web1"),
+        /a balloon.*a channel.*a tablet.*at its next start/,
+      );
+      assert.equal((await guest.pending()).length, 4);
+      await two.must("virtx vm kill web1 --yes && virtx vm start web1");
+      await two.shows("virtx vm guest get web1", /Agent +answers/);
+      assert.deepEqual(await guest.pending(), []);
+    },
+  );
 });

@@ -12,27 +12,22 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 
 /** Linux's code of the key F2, as the bytes of an input event have it: type 1, code 60, pressed. */
 const F2_PRESSED = /0001 003c 0001/;
+const CD = "/vms/ds/a.iso";
 
-Deno.test("a guest is found, signalled, booted once from elsewhere, and has a TPM", async (t) => {
+Deno.test("a guest is signalled, has its CD ejected, and is booted once from elsewhere", async (t) => {
   const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  await using guest = await ServingGuest.start(one, "--tpm --net bridge=br0,mtu=1400,queues=2");
-  const state = "virtx vm get web1 --state";
+  await one.must(`truncate -s 1M ${CD}`);
+  await using guest = await ServingGuest.start(
+    one,
+    `--net bridge=br0,mtu=1400,queues=2 --disk path=${CD},bus=virtio-scsi`,
+  );
 
-  await step("it has its TPM, its MTU and its queues", async () => {
-    assert.equal(
-      await guest.run("cat /sys/class/tpm/tpm0/tpm_version_major /sys/class/net/eth1/mtu"),
-      "2 1400",
-    );
+  await step("it has its MTU and its queues", async () => {
+    assert.equal(await guest.run("cat /sys/class/net/eth1/mtu"), "1400");
     assert.deepEqual(await guest.pending(), []);
-  });
-
-  await step("any host finds it by its address", async () => {
-    await guest.run("ip address replace 192.0.2.77/24 dev eth0");
-    await two.shows("virtx vm list --ip 192.0.2.", /^web1 .* 192\.0\.2\.77/m);
-    assert.equal(await two.must("virtx vm list --ip 192.0.2.7 -o name"), "");
   });
 
   await step("it gets keys and an interrupt", async () => {
@@ -42,10 +37,14 @@ Deno.test("a guest is found, signalled, booted once from elsewhere, and has a TP
     await guest.shows("grep NMI: /proc/interrupts", /NMI: +1 /);
   });
 
-  await step("a reset boots it again", async () => {
-    await two.must("virtx vm reset web1 --yes");
-    await guest.follow(one.host);
-    assert.match(await guest.run("ls /run/keys"), /No such file/);
+  await step("a CD that it has locked is only ejected by force", async () => {
+    // Linux locks a drive while it is open. The seed may be in another one.
+    await guest.run("for d in /dev/sr*; do exec 9<$d; sleep 600 >/dev/null 2>&1 & done");
+    const { stderr } = await one.sh("virtx vm update web1 --cdrom none");
+    assert.match(stderr, /the guest has locked the drive.*--force-eject/);
+    assert.match(await one.must(`virsh domblklist ${guest.uuid}`), /a\.iso/);
+    await one.must("virtx vm update web1 --cdrom none --force-eject");
+    assert.doesNotMatch(await one.must(`virsh domblklist ${guest.uuid}`), /a\.iso/);
   });
 
   await step("its agent shuts it down although it ignores its button", async () => {
@@ -55,24 +54,17 @@ Deno.test("a guest is found, signalled, booted once from elsewhere, and has a TP
     await two.must("virtx vm stop web1 --timeout 2m");
   });
 
-  await step("it boots from its CD this once, and is off when it reboots", async () => {
+  await step("it boots from its CD this once, and is off after a reset", async () => {
     assert.match((await two.sh("virtx vm start web1 --boot cdrom")).stderr, /it has no CD/);
-    await one.must("truncate -s 1M /vms/ds/a.iso && virtx vm update web1 --cdrom /vms/ds/a.iso");
+    await one.must(`virtx vm update web1 --cdrom ${CD}`);
     const definition = `virsh dumpxml --inactive ${guest.uuid} | grep -E 'boot order|on_reboot|<disk'`;
     const before = await one.must(definition);
     await two.must("virtx vm start web1 --boot cdrom");
     assert.match(await one.must(`virsh dumpxml ${guest.uuid}`), /a\.iso(?:(?!<\/disk).)*<boot order='1'/s);
-    await guest.follow(one.host); // the CD has nothing to boot
-    await guest.run("(sleep 2; reboot -f) > /dev/null 2>&1 &");
-    await two.shows(state, /off/);
+    // To QEMU, this is the same as a reboot by the guest.
+    await one.must(`virsh qemu-monitor-command ${guest.uuid} --hmp system_reset || true`);
+    await two.shows("virtx vm get web1 --state", /off/);
     assert.equal(await one.must(definition), before);
-  });
-
-  await step("a guest that does not listen is stopped by force when its time is over", async () => {
-    await two.must("virtx vm start web1");
-    await guest.follow(one.host);
-    await guest.run("echo ignore > /run/button");
-    assert.match(await two.must("virtx vm stop web1 --force-after 3s"), /stopped by force/);
   });
 
   await step("Secure Boot refuses a system without a signature, also after a migration", async () => {

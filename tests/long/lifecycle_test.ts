@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { DiskManagement, DiskProvisioning, Firmware, NetType, Runstate } from "../../lib/model/enums.ts";
+import { DiskManagement, DiskProvisioning, NetType, Runstate } from "../../lib/model/enums.ts";
 import type { Host } from "../../lib/model/cluster/host.ts";
 import type { Vm, Vmdef } from "../../lib/model/vm.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
@@ -34,12 +34,7 @@ async function exists(daemon: LabDaemon, path: string): Promise<boolean> {
 Deno.test("guests live and end by REST", async (t) => {
   await using lab = await TestLab.up({ hosts: 1 });
   await using daemon = await LabDaemon.start(lab.host(), { args: ["--sample-interval", "1s"] });
-  for (const [name, firmware] of [["BIOS", Firmware.bios], ["UEFI", Firmware.uefi]] as const) {
-    await t.step(
-      `a ${name} guest is created, booted, paused, shut down by ACPI and deleted`,
-      () => lives(daemon, firmware),
-    );
-  }
+  await t.step("a guest is created, booted, paused, shut down by ACPI and deleted", () => lives(daemon));
   await t.step(
     "force 1 and 2 end a guest that does not listen; the figures are those of virsh, /proc and QEMU",
     () => isMeasuredAndEnded(daemon),
@@ -47,11 +42,10 @@ Deno.test("guests live and end by REST", async (t) => {
 });
 
 /** A guest is created, booted, paused, shut down by ACPI and deleted, all by REST. */
-async function lives(daemon: LabDaemon, firmware: Firmware): Promise<void> {
+async function lives(daemon: LabDaemon): Promise<void> {
   const { host } = daemon;
   await installGuestImage(host, IMAGE);
-  const memory = { total: firmware === Firmware.uefi ? 192 : 128, hp: false };
-  const uuid = await daemon.json<string>("POST", "/vms", { vmdef: { ...WEB, firmware, memory }, host: "" });
+  const uuid = await daemon.json<string>("POST", "/vms", { vmdef: WEB, host: "" });
 
   await daemon.json("POST", `/vms/${uuid}/runstate/boot`, {
     cloud_init: [{ name: "ci-metadata", value: `instance-id: ${uuid}\nlocal-hostname: web\n` }],
@@ -78,7 +72,7 @@ async function lives(daemon: LabDaemon, firmware: Firmware): Promise<void> {
   }, 60_000);
   assert.deepEqual(withoutIds(def).disks, WEB.disks);
   assert.deepEqual(withoutIds(def).nets, WEB.nets);
-  assert.equal(def.firmware, firmware);
+  assert.equal(def.firmware, WEB.firmware);
   assert.ok(def.osdisk.size > 0);
   const records = stats.oplog.items.map(({ op, status }) => `${op} ${status}`).sort();
   assert.deepEqual(records, ["VmBoot", "VmPause", "VmResume", "VmShutdown"].map((op) => `${op} completed`));

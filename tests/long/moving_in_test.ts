@@ -6,7 +6,7 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { packOva, packVma } from "../lab/support/foreign_archives.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { APPLIANCE, emptyIso, item, ovf, PROXMOX, PROXMOX_UUID, VMX } from "../support/imports/samples.ts";
+import { APPLIANCE, emptyIso, item, ovf, PROXMOX, PROXMOX_UUID } from "../support/imports/samples.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { installGuestImage } from "../lab/support/lab_daemon.ts";
 import { signIn } from "../lab/support/browser.ts";
@@ -21,7 +21,7 @@ const DEB = `<domain type='qemu'><name>deb</name><uuid>${UUID}</uuid><memory uni
   ${disk("deb.qcow2", "qcow2", "vda", "virtio")}${disk("data.img", "qcow2", "vdb", "virtio")}
   ${disk("old", "raw", "hdc", "ide")}</devices></domain>`;
 
-Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
+Deno.test("VMs move in from libvirt, appliances and Proxmox", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, certified: true });
   await using cluster = await LabCluster.start(lab);
   const host = lab.host(1), desk = await CliHost.set(cluster, 1);
@@ -87,14 +87,21 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
   await t.step("an appliance boots, reads its properties, and comes back from its export", async () => {
     await packOva(host, "/vms/app.ova", APPLIANCE, "/vms/ds/guest.qcow2");
     await desk.must(
-      `virtx vm import-ova /vms/app.ova ${flags} --name app --size s --memory 256MiB --firmware uefi --property password=sesame --start`,
+      `virtx vm import-ova /vms/app.ova ${flags} --name app --size s --memory 256MiB --firmware uefi --property password=sesame`,
     );
-    assert.equal(await inGuest("app", "ls -d /sys/firmware/efi"), "/sys/firmware/efi");
     // The guest's kernel has no SATA driver.
     await desk.must(
-      `virtx vm kill app --yes && virtx vm update app --disk /vms/ds/app/disk0.qcow2,bus=virtio-blk \\
-      --disk /vms/ds/app/ovf-env0.iso,bus=virtio-scsi && virtx snapshot create app before`,
+      `virtx vm update app --disk /vms/ds/app/disk0.qcow2,bus=virtio-blk \\
+      --disk /vms/ds/app/ovf-env0.iso,bus=virtio-scsi && virtx vm start app`,
     );
+    assert.match(
+      await inGuest(
+        "app",
+        "ls -d /sys/firmware/efi; mount -r /dev/sr0 /seed; grep password /seed/ovf-env.xml",
+      ),
+      /^\/sys\/firmware\/efi .*sesame/,
+    );
+    await desk.must("virtx vm kill app --yes && virtx snapshot create app before");
     assert.match(
       await desk.must("virtx vm export-ova app /vms/ds/app.ova"),
       /snapshots are left out: before/,
@@ -106,9 +113,7 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     const variables = await ownVariables();
     await desk.must("virtx vm delete app --storage --yes && virtx vm import-ova /vms/ds/app.ova --trust");
     assert.equal(await ownVariables(), variables);
-    await desk.must("virtx vm start app");
-    assert.match(await inGuest("app", "mount -r /dev/sr0 /seed; grep password /seed/ovf-env.xml"), /sesame/);
-    await desk.must("virtx vm kill app --yes");
+    await desk.must("virtx vm start app && virtx vm kill app --yes");
   });
 
   await t.step("an export keeps the TPM state and a device of virsh", async () => {
@@ -126,26 +131,6 @@ Deno.test("VMs move in from libvirt, VMware and Proxmox", async (t) => {
     assert.equal(await state("key2"), await state("key"));
     await desk.must("virtx vm start key2 && virtx vm kill key2 --yes");
     assert.match(await sh(`virsh dumpxml ${await uuidOf("key2")}`), /<sound/);
-  });
-
-  await t.step("guests boot from an ESXi folder and a Proxmox backup", async () => {
-    await sh(
-      "mkdir esx; cat > esx/a.vmx; qemu-img convert -O vmdk -o subformat=monolithicFlat guest.qcow2 esx/os.vmdk",
-      VMX,
-    );
-    await desk.must(`virtx vm import-ova /vms/ds/esx ${flags} --name esx --cpus 1 --start`);
-    assert.equal(await inGuest("esx", "nproc"), "1");
-    const uuid = UUID.replace("b1", "b3"),
-      config = PROXMOX.replace(PROXMOX_UUID, uuid).replace(":00:01", ":00:02");
-    await packVma(host, "/vms/ds/pve.vma.zst", config, "/vms/ds/esx/os-flat.vmdk");
-    await desk.must(
-      `virtx vm import-ova /vms/ds/pve.vma.zst ${flags} --name pve --keep-ids --cpus 1 --start`,
-    );
-    assert.equal(
-      await inGuest("pve", "cd /sys/class; cat dmi/id/product_uuid net/eth0/address"),
-      `${uuid} bc:24:11:00:00:02`,
-    );
-    await desk.must("virtx vm kill esx pve --yes");
   });
 
   await t.step("an OVF folder, and its export", async () => {

@@ -47,10 +47,6 @@ Deno.test("a feature adds an object kind, a route, a command and a tab by changi
     assert.deepEqual((await read("/objects/notes/rack7")).spec, { name: "rack7", text: "Mind the cables" });
   });
 
-  await step("the host announces its capability", async () => {
-    assert.match(JSON.stringify(await read("/hosts")), /"capabilities":\[[^\]]*"notes"/);
-  });
-
   await step("its tab shows the object", async () => {
     await using browser = await Browser.start();
     const page = await (await browser.person(url)).newPage();

@@ -1,14 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Real OpenTofu rebuilds real guests on two hosts. */
+/** Real OpenTofu rebuilds running VMs on two hosts. */
 import assert from "node:assert/strict";
 import { agentPaths } from "../../../../lib/model/network_agent.ts";
 import { exists } from "../../../../scripts/files.ts";
-import { GuestConsole } from "../../../../scripts/lab/guest_console.ts";
+import type { LabHost } from "../../../../scripts/lab/host.ts";
 import { HostProcess } from "../../../../scripts/lab/host_process.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
-import { installGuestImage } from "../../../lab/support/lab_daemon.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { workspaceOn } from "../../support/tofu_on_host.ts";
 
@@ -41,6 +40,22 @@ resource "virtx_port_forward" "www" {
 }
 output "addresses" { value = [for vm in virtx_vm.web : vm.addresses[0]] }`;
 
+/** Writes to the data disk through its device, as a guest does. */
+async function writeData(host: LabHost, uuid: string, byte: number): Promise<void> {
+  const [, alias] =
+    /<target dev='vdb'[^]*?<alias name='([^']+)'/.exec(await host.exec(["virsh", "dumpxml", uuid])) ?? [];
+  for (const io of [`write -P ${byte} 0 64k`, "flush"]) {
+    const command = `qemu-io -d /machine/peripheral/${alias}/virtio-backend "${io}"`;
+    await host.exec(["virsh", "qemu-monitor-command", uuid, "--hmp", command]);
+  }
+}
+
+async function requireData(host: LabHost, uuid: string, byte: number): Promise<void> {
+  const disks = await host.exec(["virsh", "domblklist", uuid]);
+  const file = /vdb +(\S+)/.exec(disks)?.[1] ?? assert.fail(disks);
+  await host.exec(["qemu-io", "-rU", "-c", `read -P ${byte} 0 64k`, file]);
+}
+
 Deno.test("OpenTofu rebuilds three VMs from a new image", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
@@ -52,14 +67,17 @@ Deno.test("OpenTofu rebuilds three VMs from a new image", async (t) => {
   }
   const desk = await CliHost.set(cluster, 2);
   const tofu = await workspaceOn(desk);
-  await installGuestImage(desk.host, "/vms/ds/os.qcow2");
+  await desk.must("qemu-img create -q -f qcow2 /vms/ds/os.qcow2 1M");
   await desk.must("virtx image add v1 /vms/ds/os.qcow2 && virtx image add v2 /vms/ds/os.qcow2");
-  const inGuest = async (index: number, line: string): Promise<string> => {
-    const { id, current_host: host } = (await tofu.state())[`virtx_vm.web[${index}]`];
-    await using terminal = await GuestConsole.open(cluster.host(Number(host.at(-1))), id);
-    await terminal.up();
-    await terminal.send(`run ${line}`);
-    return (await terminal.expect(/guest ran: (.*)\./))[1]?.trim() ?? "";
+  /** Each VM has a byte of its own for its data disk. */
+  const forEachVm = async (
+    work: (host: LabHost, uuid: string, byte: number) => Promise<void>,
+  ): Promise<void> => {
+    const state = await tofu.state();
+    for (const index of [0, 1, 2]) {
+      const { id, current_host: host } = state[`virtx_vm.web[${index}]`];
+      await work(cluster.host(Number(host.at(-1))), id, index + 1);
+    }
   };
   await tofu.write(site("v1"), "site.tf");
   await tofu.apply();
@@ -67,14 +85,14 @@ Deno.test("OpenTofu rebuilds three VMs from a new image", async (t) => {
 
   await t.step("their data disks, addresses and forward stay", async () => {
     await desk.must("virtx snapshot create web1 before");
-    for (const index of [0, 1, 2]) await inGuest(index, `echo data${index} > /dev/vdb; sync; echo ok`);
+    await forEachVm(writeData);
     await tofu.write(site("v2"), "site.tf");
     assert.deepEqual(await tofu.apply(), [
       ...["create", "delete"].flatMap((verb) => [0, 1, 2].map((index) => `${verb} virtx_vm.web[${index}]`)),
       "update virtx_port_forward.www",
     ]);
     assert.deepEqual(JSON.parse(await tofu.must("tofu output -json addresses")), addresses);
-    for (const index of [0, 1, 2]) assert.equal(await inGuest(index, "head -n 1 /dev/vdb"), `data${index}`);
+    await forEachVm(requireData);
     const [forward] = JSON.parse(await desk.must("virtx network forward list -o json"));
     assert.deepEqual([forward.vm_name, forward.addresses[0]], ["web0", addresses[0]]);
     await tofu.assertNoChanges();
