@@ -38,8 +38,8 @@ Deno.test("a guest is signalled, has its CD ejected, and is booted once from els
   });
 
   await step("a CD that it has locked is only ejected by force", async () => {
-    // Linux locks a drive while it is open. The seed may be in another one.
-    await guest.run("for d in /dev/sr*; do exec 9<$d; sleep 600 >/dev/null 2>&1 & done");
+    // Linux locks the drive while it is open.
+    await guest.run("exec 9</dev/sr0; sleep 600 >/dev/null 2>&1 &");
     const { stderr } = await one.sh("virtx vm update web1 --cdrom none");
     assert.match(stderr, /the guest has locked the drive.*--force-eject/);
     assert.match(await one.must(`virsh domblklist ${guest.uuid}`), /a\.iso/);
@@ -61,8 +61,8 @@ Deno.test("a guest is signalled, has its CD ejected, and is booted once from els
     const before = await one.must(definition);
     await two.must("virtx vm start web1 --boot cdrom");
     assert.match(await one.must(`virsh dumpxml ${guest.uuid}`), /a\.iso(?:(?!<\/disk).)*<boot order='1'/s);
-    // To QEMU, this is the same as a reboot by the guest.
-    await one.must(`virsh qemu-monitor-command ${guest.uuid} --hmp system_reset || true`);
+    // To QEMU, this is the same as a reboot by the guest. It may end before it answers.
+    await one.sh(`virsh reset ${guest.uuid}`);
     await two.shows("virtx vm get web1 --state", /off/);
     assert.equal(await one.must(definition), before);
   });

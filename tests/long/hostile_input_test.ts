@@ -31,7 +31,7 @@ Deno.test("hostile records are not accepted", async () => {
 
 // The lab test is its short form.
 if (IS_LONG) {
-  Deno.test("a real host refuses hostile texts, paths and images, or has them as they were sent", async (t) => {
+  Deno.test("a real host refuses hostile texts, paths and images, or keeps them", async (t) => {
     await tryHostileHost(t, 1_000);
   });
 }

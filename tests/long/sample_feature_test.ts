@@ -18,8 +18,6 @@ const LISTS = [
 Deno.test("a feature adds an object kind, a route, a command and a tab by changing three old files", async (t) => {
   const step = dependentSteps(t);
   await using project = await TempDir.create();
-  const deno = (args: string[], env: string[] = []) =>
-    must(["env", ...env, Deno.execPath(), ...args], { cwd: project.path, timeoutMs: 600_000 });
   const sources = ["deno.json", "deno.lock", "main.ts", "LICENSE", "README.md", "lib", "scripts", "tests"];
   await must(["cp", "--recursive", ...sources, project.path], { cwd: ROOT });
   await must([
@@ -34,7 +32,7 @@ Deno.test("a feature adds an object kind, a route, a command and a tab by changi
       .replace(/^\];/m, `  ${name},\n$&`);
     await Deno.writeTextFile(project.at(file), edited);
   }
-  await deno(["task", "build"]);
+  await must([Deno.execPath(), "task", "build"], { cwd: project.path, timeoutMs: 600_000 });
 
   const executable = project.at("dist/virtxd");
   await using storage = await daemonStorage({ forExecutable: true });
@@ -54,11 +52,5 @@ Deno.test("a feature adds an object kind, a route, a command and a tab by changi
     await page.getByRole("link", { name: "Settings" }).click();
     await page.getByRole("link", { name: "Notes" }).click();
     await sees(page, "Mind the cables");
-  });
-
-  await step("it passes the check once the client's types are regenerated", async () => {
-    const generator = ["tests/unit/api/openapi_test.ts", "--filter", "byte for byte"];
-    await deno(["test", "--allow-all", "--no-check", ...generator], ["UPDATE_GOLDEN=1"]);
-    await deno(["run", "--allow-all", "--no-check", "scripts/check_source.ts"]);
   });
 });

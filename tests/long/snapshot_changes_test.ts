@@ -135,7 +135,7 @@ async function moveWithSnapshot(t: Deno.TestContext, cluster: LabCluster): Promi
   await vm.write(20);
   await scene.take("a");
 
-  await t.step("a backup is whole if the disk is back at its path", async () => {
+  await t.step("the next backup is a full one if the disk is back at its path", async () => {
     await vm.must(`vm move-disk a.qcow2 ${directory}/c.qcow2`);
     await vm.desk.must("virtx trash empty --all --yes");
     await vm.must(`vm move-disk c.qcow2 ${directory}/a.qcow2`);
