@@ -4,8 +4,8 @@ import { checkPool } from "../../lib/storage/pool_check.ts";
 import { must } from "../../scripts/command.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { numberedUuid } from "../support/vm_info.ts";
-import { bundledAgent, NfsClient } from "./support/nfs_client.ts";
-import { NfsServer } from "./support/nfs_server.ts";
+import { bundledAgent, NfsClient } from "../long/support/nfs_client.ts";
+import { NfsServer } from "../long/support/nfs_server.ts";
 
 /** Longer than advised. With less, a guest on a busy machine might miss it. */
 const LEASE_S = 30;

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { delay } from "../../lib/std/delay.ts";
 import { KernelGuest } from "../../scripts/kernel_guest/guest.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { NfsServer } from "./support/nfs_server.ts";
+import { NfsServer } from "../long/support/nfs_server.ts";
 
 const LEASE_S = 20, PATIENCE_MS = 600_000;
 const QEMU = "qemu-io -f qcow2 -t none";

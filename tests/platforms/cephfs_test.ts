@@ -10,7 +10,7 @@ import { untilShown } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { mountCephFs } from "./support/cephfs.ts";
+import { mountCephFs } from "../long/support/cephfs.ts";
 
 /** Three hosts with nothing but Ceph: /vms is CephFS, by one ceph-fuse on each host, and disks are on RBD. */
 
@@ -69,7 +69,7 @@ Deno.test("three hosts on Ceph alone lose one, and only its VM restarts", async 
     assert.deepEqual(await desk.increments(vm), [[false], [true]]);
   });
 
-  await t.step("storage check refuses a short timeout, as an earlier release may have stored", async () => {
+  await t.step("storage check refuses a stored timeout that is too short", async () => {
     await cli.must(`sed -i -E 's/("ioTimeoutS": ?)20/\\110/' /vms/lock/timing.json`);
     await cluster.startDaemon(1);
     await untilJoined(cluster, [1]);

@@ -11,7 +11,7 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { run } from "../support/run.ts";
-import { Scribbler } from "./support/scribbler.ts";
+import { Scribbler } from "../long/support/scribbler.ts";
 
 const LIBRARY = "/usr/lib/x86_64-linux-gnu/libgnutls.so.30";
 /** New keys after 128 MiB on the main connection, and after 256 MiB on a parallel one. */
