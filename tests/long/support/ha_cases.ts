@@ -8,6 +8,7 @@ import { until } from "../../../scripts/lab/until.ts";
 import { resets } from "../../../scripts/lab/watchdog.ts";
 import { print } from "../../../scripts/progress.ts";
 import { HA_PATIENCE_MS, untilShown } from "../../lab/support/ha_status.ts";
+import { IS_LONG } from "../../support/walk_length.ts";
 import type { HaLab } from "./ha_lab.ts";
 
 /**
@@ -89,8 +90,8 @@ const HA_CASES = {
   },
 
   /** The time counts from the return of the storage. */
-  async "storage of all away for 5 min"(ha, n) {
-    await hangAll(ha, 300_000);
+  async "storage of all away until the leases have expired"(ha, n) {
+    await hangAll(ha, IS_LONG ? 300_000 : 1_000 * (deadAfterS(ha.timing) + 45));
     const back = await restarts(ha, () => ha.repair());
     assert.equal(await ha.hostOf(), n);
     return back;

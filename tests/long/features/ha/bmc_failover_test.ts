@@ -6,6 +6,7 @@ import { delay } from "../../../../lib/std/delay.ts";
 import { print } from "../../../../scripts/progress.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 import { DEFAULT_TIMING, untilWatching, worstFailover } from "../../support/bmc_failover.ts";
 import { cutOff, restarts, runsOn } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
@@ -55,8 +56,6 @@ Deno.test("a BMC fences a silent host long before its lease fails, and never a h
       }),
   );
 
-  await round("a hung host", 1, async () => requireEarly(await worstFailover(ha, "hung")));
-
   await round("virtxd is stopped, also during a partition", 0, (n) =>
     runsOn(ha, async () => {
       await using _cut = await cutOff(ha, n);
@@ -70,5 +69,9 @@ Deno.test("a BMC fences a silent host long before its lease fails, and never a h
     requireEarly(await restarts(ha, () => void ha.hang(n)));
   });
 
-  await round("a dead host", 0, async () => requireEarly(await worstFailover(ha, "dead")));
+  // These only add the time limit to what ha_fencing_test.ts checks.
+  if (IS_LONG) {
+    await round("a hung host", 1, async () => requireEarly(await worstFailover(ha, "hung")));
+    await round("a dead host", 0, async () => requireEarly(await worstFailover(ha, "dead")));
+  }
 });

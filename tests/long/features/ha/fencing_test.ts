@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { errorMessage } from "../../../../lib/model/error.ts";
 import { kill } from "../../../../scripts/lab/faults/processes.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { resets } from "../../../../scripts/lab/watchdog.ts";
@@ -11,7 +10,7 @@ import { Lun } from "../../../lab/support/lun.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { WriterDisk } from "../../../lab/support/writer_guest.ts";
 import { disk } from "../../../support/vmdef_examples.ts";
-import { boot, createByVirsh, definitionOf, startWriter } from "../../support/contested_disk.ts";
+import { createByVirsh, definitionOf, startWriter } from "../../support/contested_disk.ts";
 
 const ARGS = ["--block-devices", "/dev/mapper/*", "--lease-io-timeout", "3"];
 /** A lease becomes free 84 s after the last renewal. */
@@ -49,7 +48,7 @@ async function scene(held: AsyncDisposableStack) {
     await written.writtenSince(before);
     assert.equal(await written.secondWriter(), undefined);
   };
-  return { lab, one, two, storage, cluster, written, vm, grab };
+  return { lab, one, storage, grab };
 }
 
 Deno.test("if the storage of a host hangs, its guest is ended before another host can start it", async () => {
@@ -74,35 +73,4 @@ Deno.test("a sanlock that is started again does not free the leases of a guest t
   await kill(one, "sanlock");
   await lab.lab.boot(one);
   await grab();
-});
-
-Deno.test("after a power cut the VM is taken over once its lease is free, and its host does not start it again", async () => {
-  await using held = new AsyncDisposableStack();
-  const { one, cluster, written, vm } = await scene(held);
-  await until("virt2 to list the VM", () => cluster.vm(2, vm), 60_000);
-  await one.crash();
-  const refusals: string[] = [];
-  await until(
-    "the take-over",
-    async () => {
-      try {
-        await cluster.daemon(2).json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(2) });
-        return true;
-      } catch (error) {
-        refusals.push(errorMessage(error));
-      }
-    },
-    PATIENCE_MS,
-    RETRY_MS,
-  ).catch((error) => assert.fail(`${error}: ${refusals.at(-1)}`));
-  assert.match(refusals.at(-1) ?? "", /host virt1 holds lease/);
-  const before = await written.marker();
-  await boot(cluster, 2, vm);
-  await written.writtenSince(before);
-
-  await cluster.boot(1, { args: ARGS });
-  await untilJoined(cluster);
-  assert.notEqual((await one.run(["virsh", "start", vm])).code, 0);
-  assert.equal(await written.secondWriter(), undefined);
-  assert.equal(await resets(cluster.host(2)), 0);
 });

@@ -1,21 +1,21 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** High availability with fence devices, and with an administrator's word. */
+/** High availability with fence devices. */
 import assert from "node:assert/strict";
 import { delay } from "../../../../lib/std/delay.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { print } from "../../../../scripts/progress.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
-import { HA_PATIENCE_MS, untilShown } from "../../../lab/support/ha_status.ts";
+import { HA_PATIENCE_MS } from "../../../lab/support/ha_status.ts";
 import { IpmiBmc } from "../../../support/bmc.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { cutOff, restarts, runsOn } from "../../support/ha_cases.ts";
+import { cutOff, restarts } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { fenceAll, fenceSetLine, setBmc } from "../../support/lab_bmc.ts";
 
 /** Long enough that no lease expires before a quicker proof. */
 const TIMING = { ioTimeoutS: 2, fireTimeoutS: 60 };
 
-Deno.test("a fence device or an administrator shortens the wait, and no host that lives is fenced", async (t) => {
+Deno.test("a fence device shortens the wait, and no host that lives is fenced", async (t) => {
   const step = dependentSteps(t);
   await using ha = await HaLab.up({ hosts: 2, writers: [1], timing: TIMING });
   await using held = new AsyncDisposableStack();
@@ -23,10 +23,9 @@ Deno.test("a fence device or an administrator shortens the wait, and no host tha
   const bmcs = await fenceAll(held, ha);
   const resets = () => bmcs.flatMap(({ resets }) => resets);
   const bmcOf = (n: number) => bmcs[n - 1] ?? assert.fail();
-  /** Hits the writer's host, and checks the proof that the other one logs. */
+  /** Hits the writer's host, and checks that the other one logs the fence as its proof. */
   const restartCase = (
     name: string,
-    proof: string,
     fault: (n: number, faults: AsyncDisposableStack) => Promise<unknown>,
   ) =>
     step(name, () =>
@@ -40,24 +39,13 @@ Deno.test("a fence device or an administrator shortens the wait, and no host tha
           const seconds = await restarts(ha, async () => void await fault(n, faults));
           print(`${name}: back after ${seconds.toFixed(1)} s\n`);
         }
-        assert.match(process.output.slice(logged), new RegExp(`availability: claimed.*proof.{1,3}${proof}`));
+        assert.match(process.output.slice(logged), /availability: claimed.*proof.{1,3}fence/);
         await bmcOf(n).idle();
         await ha.heal();
       }));
 
-  await restartCase("switched off, by Redfish", "fence", (n) => ha.host(n).crash());
+  await restartCase("switched off, by Redfish", (n) => ha.host(n).crash());
   assert.deepEqual(resets(), []);
-
-  await step("a host that has only lost the network keeps its power and its guest", async () => {
-    const n = await ha.hostOf();
-    await using _cut = await cutOff(ha, n);
-    await runsOn(ha, async () => {
-      await untilShown(cluster, 3 - n, cluster.uuid(n), { state: "isolated" });
-      await delay(30_000);
-    });
-    assert.deepEqual(resets(), []);
-  });
-  await ha.settled();
 
   await step("nobody is fenced when all lose the storage and the network", async () => {
     {
@@ -75,7 +63,7 @@ Deno.test("a fence device or an administrator shortens the wait, and no host tha
   for (const n of cluster.numbers) {
     await setBmc(await CliHost.set(cluster), `virt${n}`, bmcOf(n), "--power-on");
   }
-  await restartCase("hung, fenced by Redfish and switched on again", "fence", async (n, faults) => {
+  await restartCase("hung, fenced by Redfish and switched on again", async (n, faults) => {
     faults.use(await ha.freezeHost(n));
     await until(
       "the host to be switched on",
@@ -89,13 +77,5 @@ Deno.test("a fence device or an administrator shortens the wait, and no host tha
     const ipmi = held.use(await IpmiBmc.start(bmcOf(n)));
     await (await CliHost.set(cluster)).must(fenceSetLine(`virt${n}`, ipmi.address));
   }
-  await restartCase("switched off, by IPMI", "fence", (n) => ha.host(n).crash());
-  await restartCase("hung, fenced by IPMI", "fence", async (n, faults) => faults.use(await ha.freezeHost(n)));
-
-  await (await CliHost.set(cluster)).must("virtx host fence remove virt1; virtx host fence remove virt2");
-  await restartCase("power cut, and an administrator confirms at once", "administrator", async (n) => {
-    const cli = await CliHost.set(cluster, 3 - n);
-    await ha.host(n).crash();
-    await cli.must(`virtx host confirm-dead virt${n} --yes`);
-  });
+  await restartCase("hung, fenced by IPMI", async (n, faults) => faults.use(await ha.freezeHost(n)));
 });

@@ -45,6 +45,18 @@ Deno.test("a VM is neither lost nor started twice, whatever happens around the d
     });
   }
 
+  for (const point of ["restart.begun", "restart.registered"]) {
+    await mishap(`its restart goes on after virtxd was killed at ${point}`, async (home, other) => {
+      await ha.haltAt(other, point);
+      const before = await ha.writer.written.marker();
+      await ha.host(home).crash();
+      await cluster.daemon(other).says("halted at a fault point", HA_PATIENCE_MS);
+      await cluster.killDaemon(other);
+      await ha.repair();
+      await ha.writer.written.writtenSince(before, HA_PATIENCE_MS);
+    });
+  }
+
   await mishap("people register and start it by hand while it is being restarted", async (home, other) => {
     const cli = await CliHost.set(cluster, other);
     const meddling =
