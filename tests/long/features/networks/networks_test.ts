@@ -12,6 +12,7 @@ import { HaLab } from "../../support/ha_lab.ts";
 import { confinedAgent, setUpForNetworks } from "../../support/network_lab.ts";
 import { NamespaceGuests } from "../../../lab/support/namespace_guests.ts";
 import { paths } from "../../../support/network/paths.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 
 /** Configures a guest's NIC with nothing but what DHCP tells it. */
 async function lease(guest: ServingGuest, device: string = "eth0"): Promise<void> {
@@ -34,14 +35,14 @@ function connect(host: string, port: number): string {
   return `nc -w 3 ${host} ${port} -e true 2>/dev/null && echo open || echo closed`;
 }
 
-Deno.test("guests on a managed network, across two hosts", async (t) => {
+// The long form of tests/lab/features/networks/networks_test.ts, whose guests have no kernel of their own.
+Deno.test("Linux guests on a managed network, across two hosts", { ignore: !IS_LONG }, async (t) => {
   await using lab = await TestLab.up({ hosts: 2, bare: true });
   await setUpForNetworks(lab);
   const cluster = LabCluster.running(lab),
     one = await CliHost.set(cluster, 1),
     two = await CliHost.set(cluster, 2);
-  assert.notEqual((await one.sh("systemctl is-active virtxd-network")).code, 0);
-  assert.equal((await one.sh("virtx network create lan")).stderr, "");
+  await one.must("virtx network create lan");
   await two.must("virtx firewall create db --in tcp:22 --tag role=db");
   for (const [name, flags] of [["web", "--host virt1"], ["db", "--host virt2 --custom role=db"]]) {
     await installServingGuest(one.host, `/vms/ds/${name}.qcow2`);
@@ -59,26 +60,8 @@ Deno.test("guests on a managed network, across two hosts", async (t) => {
     await web.shows(connect("db.lan.internal", 22), /open/);
   });
 
-  await t.step("they are blocked as the rules say", async () => {
-    await db.run("httpd -p 80 -h /run");
-    assert.equal(await web.run(connect("db", 80)), "closed");
-    await one.must("virtx firewall update db --in tcp:80");
-    assert.equal(await web.run(connect("db", 80)), "open");
-    await one.must("virtx firewall update db --remove-in tcp:80");
-    assert.equal(await web.run(connect("db", 80)), "closed");
-  });
-
-  await t.step("vm ssh goes by the VM's host", async () => {
-    for (const [cli, lastOption] of [[one, " %p"], [two, `${db.uuid} -oConnectTimeout=15`]] as const) {
-      await cli.must(`mkdir -p bin; printf '#!/bin/sh\\necho "$@"' >bin/ssh; chmod +x bin/ssh`);
-      assert.ok(
-        (await cli.must("PATH=$PWD/bin:$PATH virtx vm ssh db")).endsWith(`${lastOption} -- ${address}\n`),
-      );
-    }
-    assert.match(await two.must(`head -n 1 </dev/tcp/${address}/22`), /^SSH-2/);
-  });
-
   await t.step("a TCP connection and the rules last through live migrations", async () => {
+    await db.run("httpd -p 80 -h /run");
     await web.run("mkfifo /run/said && (setsid nc -l -p 7 <>/run/said >/dev/null 2>&1 &)");
     await web.shows("netstat -ltn", /:7 /);
     await db.run("mkfifo /run/quiet && (setsid nc web 7 <>/run/quiet >/run/heard 2>&1 &)");
@@ -105,42 +88,6 @@ Deno.test("guests on a managed network, across two hosts", async (t) => {
     assert.match(await db.run("ip address"), /10\.9\.0\.9/);
     assert.deepEqual([await web.pending(), await db.pending()], [[], []]);
     assert.match((await one.sh("virtx network delete back")).stderr, /it is used by db/);
-  });
-
-  await t.step("a check names a blocked port, and no VM goes where its network is missing", async () => {
-    assert.equal(await one.must("virtx network check lan"), "lan: works on 2 hosts\n");
-    await two.must("iptables -I INPUT -p udp --dport 4789 -j DROP");
-    const { code, stdout } = await one.sh("virtx network check lan");
-    await two.must("iptables -D INPUT 1");
-    assert.equal(code, 1);
-    assert.match(stdout, /^FROM.*\nvirt1 +virt2 .*UDP port 4789 is blocked.*\n$/);
-    await two.must("ip link add br7 up type bridge");
-    assert.match(
-      (await one.sh("virtx network create side --bridge br7")).stderr,
-      /on virt1, there is no device br7/,
-    );
-    await one.must(`virtx network create side --bridge virt2=br7 && ${CREATE} edge --net side --start`);
-    assert.match((await one.sh("virtx vm migrate edge --host virt1")).stderr, /no uplink on this host/);
-    await one.must("virtx network update side --bridge virt1=br0 && virtx vm migrate edge --host virt1");
-    await one.must("virtx vm kill edge --yes");
-  });
-
-  await t.step("traffic, DHCP and DNS go on without virtxd", async () => {
-    for (const cli of [one, two]) await cli.must("systemctl stop virtxd");
-    await lease(web);
-    assert.equal(await web.run(`${connect("db", 22)}; ${connect("db", 80)}`), "open closed");
-    for (const cli of [one, two]) await cli.must("systemctl start virtxd");
-  });
-
-  await t.step("after a power failure the network is there for autostart", async () => {
-    await two.shows("virtx vm update db --custom virtx.autostart=yes && echo done", /done/);
-    await two.host.crash();
-    await lab.lab.boot(two.host);
-    await two.shows("virtx vm get db -o 'template={state}'", /running/);
-    await db.follow(two.host);
-    await lease(db);
-    await db.run("httpd -p 80 -h /run");
-    await web.shows(`${connect(address, 22)}; ${connect(address, 80)}`, /open closed/);
   });
 });
 
