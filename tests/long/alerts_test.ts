@@ -80,7 +80,8 @@ function scenario(values: Readonly<Record<string, string>>, fired: readonly stri
     })),
     promql_expr_test: [{
       expr: 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[26h]))',
-      eval_time: "25h", // one alert waits for a day
+      // Only one alert waits for a day. The series of the other troubles end after five hours.
+      eval_time: fired.length === 0 || fired.includes("VirtxdBackupNotOffsite") ? "25h" : "6h",
       exp_samples: fired.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
     }],
   };

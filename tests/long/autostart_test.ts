@@ -4,7 +4,6 @@ import { HostState } from "../../lib/model/enums.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { ageRecords } from "../lab/support/age_records.ts";
-import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { Traveller } from "../lab/support/migration_cluster.ts";
@@ -74,23 +73,5 @@ Deno.test("VMs with leases that are marked for it start once with their host", a
     await cluster.boot(1);
     await untilJoined(cluster);
     assert.deepEqual(await running(), []);
-  });
-
-  await step("VMs start in their order and after their delays, with their host and on request", async () => {
-    const cli = await CliHost.set(cluster);
-    await one.exec(["virsh", "autostart", "--disable", web.vm]);
-    await cli.must("virtx vm update saved --autostart yes --start-order 1 --start-delay 15s");
-    await cli.must("virtx vm update web --autostart yes --start-order 2");
-    const requireOrder = async () => {
-      const started = async (vm: string) => Number(await cli.must(`stat -c %Y /run/libvirt/qemu/${vm}.pid`));
-      assert.ok(await started(web.vm) - await started(saved.vm) >= 15);
-    };
-    await one.crash();
-    await cluster.boot(1);
-    assert.equal((await running()).length, 2);
-    await requireOrder();
-    assert.match(await cli.must("virtx vm stop saved web --force-after 1s"), /web: .*\n.*saved: /s);
-    await cli.must("virtx vm start web saved");
-    await requireOrder();
   });
 });

@@ -7,13 +7,14 @@ import type { LabHost } from "../../scripts/lab/host.ts";
 import { ageCertificates } from "../lab/support/secured_hosts.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 import { answersToken, eventually, get, must, PKI, seesHolders } from "./support/administrator.ts";
 import { fenceSetLine, startBmc } from "./support/lab_bmc.ts";
 
 const BACKUP = "echo correct horse battery | virtx cluster backup - >/dev/null";
 const KEYRING = "/var/lib/virtxd/serf/keyring.json";
 
-Deno.test("each of three hosts dies in turn, and the others do every administrative job", async (t) => {
+Deno.test("of three hosts one after the other dies, and the others do every administrative job", async (t) => {
   const step = dependentSteps(t);
   await using lab = await TestLab.up({ hosts: 3, secure: true });
   const all = [1, 2, 3].map((n) => lab.host(n));
@@ -30,7 +31,8 @@ Deno.test("each of three hosts dies in turn, and the others do every administrat
     await must(lab.host(1), "echo first-password | virtx secret set kept --cloud-init password");
   });
 
-  for (const n of [1, 2, 3]) {
+  // The first round has the founder, and the second a host that has been through a rotation.
+  for (const n of IS_LONG ? [1, 2, 3] : [1, 2]) {
     const [dead, a, b] = [lab.host(n), lab.host(n % 3 + 1), lab.host((n + 1) % 3 + 1)];
     let stolen = "";
 

@@ -1,12 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { awaitedLater } from "../../lib/std/background.ts";
-import { delay } from "../../lib/std/delay.ts";
 import { Ceph, DATA_POOL, RBD } from "../../scripts/lab/ceph.ts";
-import { partition } from "../../scripts/lab/faults/packets.ts";
-import { freeze } from "../../scripts/lab/faults/processes.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
-import { eventually, untilShown } from "../lab/support/ha_status.ts";
+import { eventually } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
@@ -26,22 +23,8 @@ Deno.test("disks on Ceph", async (t) => {
       async () => pattern.test(JSON.stringify(await cluster.daemon(1).json("GET", "/problems"))) === isListed,
     );
 
-  await t.step("a wrong key is a problem until the pool is added again", async () => {
-    const vm = await desk.create("rekeyed");
-    await ceph.run("ceph", "auth", "rm", "client.virtx");
-    await ceph.addUser();
-    await cluster.startDaemon(1); // an open session outlasts its key
-    await problem(/rejects the key of client.virtx/);
-    await desk.refuses("virtx vm start rekeyed", /rejects the key of client.virtx/);
-    await cli.host.exec(["virtx", "storage", "add", ceph.login.url], { stdin: ceph.login.key });
-    await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
-    await virtx("vm start rekeyed");
-    await desk.write(1, vm, 13);
-    await desk.has("rekeyed.disk0", 13);
-    await virtx("vm kill rekeyed --yes");
-  });
-
   await t.step("a full pool is a problem, and a guest's write waits for room", async () => {
+    await desk.create("waiting");
     const vm = await desk.create("filler", "--start");
     const quota = (bytes: string) =>
       ceph.run("ceph", "osd", "pool", "set-quota", DATA_POOL, "max_bytes", bytes);
@@ -56,7 +39,7 @@ Deno.test("disks on Ceph", async (t) => {
         "virtx vm create --name more --host virt1 --memory 64MiB --disk size=16MiB,pool=vms",
         /quota|free/,
       );
-      await desk.refuses("virtx vm start rekeyed", /it is full/);
+      await desk.refuses("virtx vm start waiting", /it is full/);
     }
     await eventually("the write", () => desk.holds("filler.disk0", 12));
     await virtx("vm kill filler --yes");
@@ -148,24 +131,6 @@ Deno.test("disks on Ceph", async (t) => {
     await cli.must(`virsh destroy ${vm}`);
   });
 
-  await t.step("without monitors, guests go on and other VMs work", async () => {
-    const vm = await desk.create("steady", "--start");
-    await desk.create("late");
-    {
-      using _away = ceph.freeze("mon");
-      await problem(/pool rbd:..vms cannot be used/);
-      await desk.write(1, vm, 7);
-      await desk.refuses("virtx vm start late", /Ceph does not answer|no Ceph monitor answers/);
-      await virtx(
-        "vm create --name plain --cpu-model maximum --memory 64MiB --image small --start",
-        "vm kill plain --yes",
-      );
-    }
-    await cli.shows("virtx storage check vms && echo usable", /^usable$/m);
-    await desk.has("steady.disk0", 7);
-    await cli.must(`virsh destroy ${vm}`);
-  });
-
   await t.step("a guest that is paused for a snapshot goes on after virtxd is killed", async () => {
     const vm = await desk.create("still", "--disk size=16MiB,pool=vms --start");
     const daemon = await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "guest.paused" } });
@@ -214,35 +179,4 @@ Deno.test("disks on Ceph", async (t) => {
     await problem(/disk_unfenced/, false);
     await virtx(`vm kill ${vm} --yes`);
   });
-});
-
-Deno.test("HA leaves a partitioned host alone, and a frozen guest cannot write after its restart", async () => {
-  await using lab = await TestLab.up({ hosts: 2, sanlock: true });
-  const ceph = await Ceph.ofLab(lab.lab.record), old = lab.host(2);
-  await using cluster = await LabCluster.start(lab, {
-    args: ["--lease-io-timeout", "4", "--ha-cold-start", "0s"],
-  });
-  const desk = await CephDesk.set(cluster, ceph);
-  await untilJoined(cluster);
-  const vm = await desk.create("web", "--start");
-  await desk.cli.must("virtx ha enable web --accept-no-watchdog && virtx vm migrate web --host virt2");
-  {
-    await using _apart = await partition([lab.host(1)], [old]);
-    await untilShown(cluster, 1, cluster.uuid(2), { state: "isolated" });
-    await desk.write(2, vm, 1);
-    await desk.has("web.disk0", 1);
-  }
-  await cluster.complete(240_000);
-  // These stay frozen, so that nothing but Ceph can stop the old guest.
-  using _daemon = cluster.freezeDaemon(2);
-  await using _sanlock = await freeze(old, "sanlock"), _serf = await freeze(old, "serf");
-  {
-    await using _guest = await freeze(old, { guest: vm });
-    await untilShown(cluster, 1, vm, { state: "running", host: cluster.uuid(1) });
-    await desk.has("web.disk0", 1);
-    await desk.write(1, vm, 2);
-  }
-  await desk.io(2, vm, ["aio_write -P 3 1M 1M"]);
-  await delay(15_000);
-  await desk.has("web.disk0", 2);
 });

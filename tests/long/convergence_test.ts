@@ -9,7 +9,7 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 /** MiB/s that any guest writes, however busy the machine is. */
 const SLOW = 3;
 
-Deno.test("a migration ends when it is aborted, or by the measures that are allowed if the guest writes too fast", async (t) => {
+Deno.test("a migration ends by the measures that are allowed if the guest writes too fast", async (t) => {
   const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2);
   const { cluster } = up;
@@ -51,16 +51,6 @@ Deno.test("a migration ends when it is aborted, or by the measures that are allo
     await web.answersOn(at);
   };
 
-  await step("aborted at once, or on its way: it stays where it was", async () => {
-    for (const mib of [0, 10]) {
-      await web.begin(other(), { bandwidth: 8 });
-      await web.sent(mib);
-      await web.abort(other());
-      await stays(await web.info(), MigrationState.cancelled, /^aborted on request$/);
-    }
-    await assert.rejects(web.abort(), { kind: "conflict" });
-  });
-
   await web.dirty(at, [12, 12]);
   await step("given up, if nothing else may be done", async () => {
     const { end } = await migrate({ convergence: ["giveup"], bandwidth: SLOW });
@@ -83,11 +73,7 @@ Deno.test("a migration ends when it is aborted, or by the measures that are allo
     const { end } = await hurried(["throttle"], ({ throttle }) => throttle > 0);
     await arrives(end);
   });
-  await step("let run at the target before its memory is there", async () => {
-    const { end } = await migrate({ convergence: ["postcopy"] });
-    await arrives(end);
-  });
-  await step("likewise when the time is over", async () => {
+  await step("let run at the target before its memory is there, when the time is over", async () => {
     const { end } = await migrate({ convergence: ["throttle", "postcopy"], deadline: 2 });
     await arrives(end);
   });

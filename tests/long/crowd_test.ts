@@ -7,13 +7,14 @@ import { print } from "../../scripts/progress.ts";
 import { EXECUTABLE } from "../../scripts/executable.ts";
 import { residentMiB } from "../support/resident_memory.ts";
 import { SecuredDaemon } from "../support/secured_daemon.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 import { BackgroundProgram } from "./support/background_program.ts";
 import { CROWD, type CrowdTally, type CrowdTarget } from "./support/crowd.ts";
 import { type Experience, GoodClient, percentile } from "./support/good_client.ts";
 
 const PROGRAM = new URL("support/crowd.ts", import.meta.url);
 /** How long the whole crowd stays connected. */
-const CROWDED_MS = 120_000;
+const CROWDED_MS = IS_LONG ? 120_000 : 20_000;
 /** The time limits for the crowd to connect, and for virtxd to recover afterwards. */
 const PATIENCE_MS = 90_000;
 const READ_PAUSE_MS = 20;
@@ -100,7 +101,9 @@ Deno.test("a crowd of slow headers, clients and readers asleep leaves a secured 
     assert.deepEqual(failures, [], name);
     assert.ok(percentile(ms, 99) < P99_MS, `${name}: p99 ${percentile(ms, 99)} ms`);
   }
-  assert.ok(early < PEAK_MIB && late < early + GROWTH_MIB, `${early} MiB, then ${late} MiB`);
+  // The short form ends before the heap has settled, so it can only check the bound.
+  const lateMaxMiB = IS_LONG ? early + GROWTH_MIB : PEAK_MIB;
+  assert.ok(early < PEAK_MIB && late < lateMaxMiB, `${early} MiB, then ${late} MiB`);
   assert.ok(tally.answers > CROWD.clients, JSON.stringify(tally));
   assert.equal(tally.lostClients, 0); // although the host gets a new certificate meanwhile
   assert.deepEqual(host.daemon.lines.filter(({ msg }) => msg === "unexpected error"), []);

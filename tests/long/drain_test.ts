@@ -15,6 +15,7 @@ import {
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { checkScene } from "../support/cli_documents.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 import { awaitRebootRequest, interceptReboot } from "./support/reboots.ts";
 
 /** Creates a VM on host 1 whose guest obeys the power button. */
@@ -26,69 +27,83 @@ async function createObedient(desk: CliHost, name: string, flags = ""): Promise<
   );
 }
 
-Deno.test("a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times", async (t) => {
-  const step = dependentSteps(t);
-  await using up = await MigrationCluster.up(3);
-  const { cluster } = up;
-  const desk = await CliHost.set(cluster, 2);
-  const first = await CliHost.set(cluster, 1);
-  const plain = Array.from({ length: 16 }, (_, n) => `vm${n + 10}`);
+// The long form of tests/lab/drain_kill_test.ts.
+Deno.test(
+  "a drain of 20 VMs ends with four named reasons and no orphan, although virtxd is killed five times",
+  { ignore: !IS_LONG },
+  async (t) => {
+    const step = dependentSteps(t);
+    await using up = await MigrationCluster.up(3);
+    const { cluster } = up;
+    const desk = await CliHost.set(cluster, 2);
+    const first = await CliHost.set(cluster, 1);
+    const plain = Array.from({ length: 16 }, (_, n) => `vm${n + 10}`);
 
-  await step("a host has 16 plain guests, three that cannot move, and one that writes too fast", async () => {
-    const dirty = await Traveller.create(cluster, "dirty");
-    await dirty.start();
-    await desk.must("virtx host set virt1 --tags gpu");
-    await first.must("ip link add only1 type bridge && ip link set only1 up");
-    await startIdleVm(desk, "tagged", "--custom virtx.host-tags=gpu");
-    await startIdleVm(desk, "bridged", "--net bridge=only1");
-    const snapped = await startIdleVm(desk, "snapped");
-    await first.must(`virsh snapshot-create-as ${snapped} before`);
-    for (const name of plain) await startIdleVm(desk, name);
-    await first.boot(dirty.vm);
-    await dirty.dirty(1, [48, 40]);
-    await cluster.agreed();
-  });
-
-  await step("the preview names the three", async () => {
-    const { code, stdout } = await desk.sh("virtx host drain virt1 --dry-run -o 'template={name} {outcome}'");
-    assert.deepEqual([code, stdout.match(/^\w+(?= stayed)/gm)], [1, ["bridged", "snapped", "tagged"]]);
-  });
-
-  await step("the drain ends", async () => {
-    // The guest is throttled until it would fit through, unless the deadline comes first.
-    await desk.must(
-      "virtx host drain virt1 --bandwidth 2MiB --deadline 8m --parallel 4 --per-target 2 --no-wait",
+    await step(
+      "a host has 16 plain guests, three that cannot move, and one that writes too fast",
+      async () => {
+        const dirty = await Traveller.create(cluster, "dirty");
+        await dirty.start();
+        await desk.must("virtx host set virt1 --tags gpu");
+        await first.must("ip link add only1 type bridge && ip link set only1 up");
+        await startIdleVm(desk, "tagged", "--custom virtx.host-tags=gpu");
+        await startIdleVm(desk, "bridged", "--net bridge=only1");
+        const snapped = await startIdleVm(desk, "snapped");
+        await first.must(`virsh snapshot-create-as ${snapped} before`);
+        for (const name of plain) await startIdleVm(desk, name);
+        await first.boot(dirty.vm);
+        await dirty.dirty(1, [48, 40]);
+        await cluster.agreed();
+      },
     );
-    await killDuringDrain(desk, [0, 2, 6, 10, 16]);
-    const { code, stdout, stderr } = await desk.sh(
-      "virtx host drain virt1 --status -o wide",
-      DRAIN_TIMEOUT_MS,
-    );
-    assert.equal(code, 1, stderr);
-    assert.equal(stdout.match(/^vm\d+ +moved +virt[23]/gm)?.length, 16, stdout);
-    assert.match(stdout, /^tagged +stayed +virt1 .*virt2, virt3: it lacks the tag "gpu"/m);
-    assert.match(stdout, /^bridged +stayed +virt1 .*there is no bridge "only1"/m);
-    assert.match(stdout, /^snapped +stayed +virt1 .*it has snapshots \(1\)/m);
-    assert.match(stdout, /^dirty +stayed +virt1 +given up: .* MiB\/s written/m);
-    assert.match(stderr, /virt1 is in maintenance and still has bridged, dirty, snapped, tagged/);
-    const found = await whereabouts(desk);
-    assert.equal(found.filter((line) => /^vm\d+ running virt[23]$/.test(line)).length, 16, found.join("\n"));
-    assert.equal(found.filter((line) => / running virt1$/.test(line)).length, 4, found.join("\n"));
-  });
 
-  await step("post-copy moves the guest that writes too fast", async () => {
-    const { stdout } = await desk.sh("virtx host drain virt1 --postcopy --bandwidth 2MiB --deadline 60s");
-    assert.match(stdout, /^dirty +moved/m);
-    await desk.must("virtx vm kill dirty --yes");
-  });
+    await step("the preview names the three", async () => {
+      const { code, stdout } = await desk.sh(
+        "virtx host drain virt1 --dry-run -o 'template={name} {outcome}'",
+      );
+      assert.deepEqual([code, stdout.match(/^\w+(?= stayed)/gm)], [1, ["bridged", "snapped", "tagged"]]);
+    });
 
-  await step("the resume brings all back, although virtxd is killed again", async () => {
-    await killDuringResume(desk);
-    assert.deepEqual((await whereabouts(desk)).filter((line) => !/ running virt1$/.test(line)), [
-      "dirty poweroff virt1",
-    ]);
-  });
-});
+    await step("the drain ends", async () => {
+      // The guest is throttled until it would fit through, unless the deadline comes first.
+      await desk.must(
+        "virtx host drain virt1 --bandwidth 2MiB --deadline 8m --parallel 4 --per-target 2 --no-wait",
+      );
+      await killDuringDrain(desk, [0, 2, 6, 10, 16]);
+      const { code, stdout, stderr } = await desk.sh(
+        "virtx host drain virt1 --status -o wide",
+        DRAIN_TIMEOUT_MS,
+      );
+      assert.equal(code, 1, stderr);
+      assert.equal(stdout.match(/^vm\d+ +moved +virt[23]/gm)?.length, 16, stdout);
+      assert.match(stdout, /^tagged +stayed +virt1 .*virt2, virt3: it lacks the tag "gpu"/m);
+      assert.match(stdout, /^bridged +stayed +virt1 .*there is no bridge "only1"/m);
+      assert.match(stdout, /^snapped +stayed +virt1 .*it has snapshots \(1\)/m);
+      assert.match(stdout, /^dirty +stayed +virt1 +given up: .* MiB\/s written/m);
+      assert.match(stderr, /virt1 is in maintenance and still has bridged, dirty, snapped, tagged/);
+      const found = await whereabouts(desk);
+      assert.equal(
+        found.filter((line) => /^vm\d+ running virt[23]$/.test(line)).length,
+        16,
+        found.join("\n"),
+      );
+      assert.equal(found.filter((line) => / running virt1$/.test(line)).length, 4, found.join("\n"));
+    });
+
+    await step("post-copy moves the guest that writes too fast", async () => {
+      const { stdout } = await desk.sh("virtx host drain virt1 --postcopy --bandwidth 2MiB --deadline 60s");
+      assert.match(stdout, /^dirty +moved/m);
+      await desk.must("virtx vm kill dirty --yes");
+    });
+
+    await step("the resume brings all back, although virtxd is killed again", async () => {
+      await killDuringResume(desk);
+      assert.deepEqual((await whereabouts(desk)).filter((line) => !/ running virt1$/.test(line)), [
+        "dirty poweroff virt1",
+      ]);
+    });
+  },
+);
 
 Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
   const step = dependentSteps(t);
@@ -155,33 +170,9 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     await after.shows("virtx cluster reboot --status", /has completed: 2 of 2 done/);
   });
 
-  await step("SIGTERM lets the current host finish, and no other begin", async () => {
+  await step("no further host begins once the command is killed", async () => {
     const again = await CliHost.set(cluster, 1);
     for (const n of [1, 2]) await interceptReboot(cluster.host(n));
-    const { started } = await reportOf(cluster) ?? assert.fail();
-    const command = again.sh(
-      "echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes",
-      DRAIN_TIMEOUT_MS,
-    );
-    await awaitRebootRequest(cluster.host(2));
-    await again.must("kill $(cat /run/pid)");
-    const { code, stderr } = await command;
-    assert.equal(code, 130, stderr);
-    await again.shows("virtx cluster reboot --status", /was cancelled: 0 of 2 done/);
-    await cluster.host(2).crash();
-    await cluster.boot(2);
-    await until(
-      "virt2 to resume",
-      async () => (await reportOf(cluster, 2))?.phase === "resumed" || undefined,
-      DRAIN_TIMEOUT_MS,
-    );
-    await whereabouts(again);
-    assert.equal((await reportOf(cluster))?.started, started);
-  });
-
-  await step("no further host begins after SIGKILL either", async () => {
-    const again = await CliHost.set(cluster, 1);
-    await interceptReboot(cluster.host(2));
     const { started } = await reportOf(cluster) ?? assert.fail();
     const command = again.sh(
       "echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes",

@@ -13,8 +13,10 @@ import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { WriterDisk } from "../lab/support/writer_guest.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 
 const PATIENCE_MS = 180_000;
+const SILENCE_S = IS_LONG ? 300 : 45;
 const CHAP = { user: "vms", password: "correct-horse-12" };
 
 /** Two hosts, and a target whose LUN has a guest that writes all the time. */
@@ -67,10 +69,10 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
     await goesOn();
   });
 
-  await step("it drops all packets for 5 minutes, and other VMs are served meanwhile", async () => {
+  await step(`it drops all packets for ${SILENCE_S} s, and other VMs are served meanwhile`, async () => {
     {
       await using _hole = await target.blackhole();
-      const away = delay(300_000);
+      const away = delay(1_000 * SILENCE_S);
       await delay(30_000);
       await other.start();
       await other.powerOff();
@@ -130,7 +132,8 @@ async function killedMigrations(t: Deno.TestContext, sanlock: boolean): Promise<
   }
 }
 
-Deno.test("without leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
-  killedMigrations(t, false));
+Deno.test("without leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", {
+  ignore: !IS_LONG,
+}, (t) => killedMigrations(t, false));
 Deno.test("under leases, an iSCSI disk survives kill -9 of virtxd at each step of a migration", (t) =>
   killedMigrations(t, true));

@@ -56,19 +56,22 @@ Deno.test("caches and stopped VMs do not fill a host, and one that is really ful
   await cli.must("virtx vm start web && virtx ha enable web --accept-no-watchdog");
   const step = dependentSteps(t);
 
-  await step("N+1 holds and a drain succeeds, while the older fields keep their meaning", async () => {
-    await eventually("a sample", async () => (await resources()).memory.reservedvms === 6_144);
-    const { memory, memorybudget } = await resources();
-    assert.deepEqual([memory.availablevms, memorybudget?.headroom], [50 - 6_144, 3_500 - 41]);
-    await says("virtx host list", true, /virt2 .* 3\.38 GiB/);
-    await says("virtx plan -o json", true, /"fits": true/);
-    await says("virtx host drain virt1 --dry-run", true, /web .*virt2/);
-    await cli.must("virtx host drain virt1 --yes");
-    await runsOn(2);
-    await cli.must("virtx host resume virt1");
-    await runsOn(1);
-    assert.doesNotMatch(await problems(), /ha_no_capacity|host_overcommitted/);
-  });
+  await step(
+    "N+1 holds and a drain succeeds, although stopped VMs reserve more than the host has",
+    async () => {
+      await eventually("a sample", async () => (await resources()).memory.reservedvms === 6_144);
+      const { memory, memorybudget } = await resources();
+      assert.deepEqual([memory.availablevms, memorybudget?.headroom], [50 - 6_144, 3_500 - 41]);
+      await says("virtx host list", true, /virt2 .* 3\.38 GiB/);
+      await says("virtx plan -o json", true, /"fits": true/);
+      await says("virtx host drain virt1 --dry-run", true, /web .*virt2/);
+      await cli.must("virtx host drain virt1 --yes");
+      await runsOn(2);
+      await cli.must("virtx host resume virt1");
+      await runsOn(1);
+      assert.doesNotMatch(await problems(), /ha_no_capacity|host_overcommitted/);
+    },
+  );
 
   await step("VMs that start together go where there is room", async () => {
     await says("virtx vm start big1 big2", true, /migrated from virt2 to virt1, and started/);

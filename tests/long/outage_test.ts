@@ -13,9 +13,11 @@ import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { WriterDisk } from "../lab/support/writer_guest.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { walkLength } from "../support/walk_length.ts";
 import { boot, end } from "./support/contested_disk.ts";
 
-const OUTAGE_S = Number(Deno.env.get("VIRTX_TEST_OUTAGE_S") ?? 300);
+/** Both outlast the 100 s after which the host counts as dead. */
+const OUTAGE_S = walkLength("VIRTX_TEST_OUTAGE_S", { short: 110, long: 300 });
 const OPTIONS = { args: ["--lease-io-timeout", "5"] };
 
 Deno.test("an outage of /vms costs the least it can", async (t) => {

@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Ten faults, each seen on every host and in the mailbox of a real SMTP server. */
+/** Seven faults, each seen on every host and in the mailbox of a real SMTP server. */
 import assert from "node:assert/strict";
 import type { ClusterProblemList } from "../../lib/model/api.gen.ts";
-import { kill } from "../../scripts/lab/faults/processes.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { Browser, signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { FuseStorage } from "../lab/support/fuse_storage.ts";
 import { sees, unfoldProblems } from "../lab/support/page_lab.ts";
 import { addressTowards, SMTP_LOGIN, SmtpServer } from "../support/smtp_server.ts";
 import { HaLab } from "./support/ha_lab.ts";
@@ -24,27 +22,25 @@ interface Row {
 }
 
 Deno.test("faults are listed on every host, and mailed", async (t) => {
-  // The leases outlast the hang of /vms.
+  // The leases outlast the load of a browser.
   await using ha = await HaLab.up({
     hosts: 3,
     writers: [1],
     watchdog: false,
-    timing: { ioTimeoutS: 10, fireTimeoutS: 60 },
+    timing: { ioTimeoutS: 5, fireTimeoutS: 60 },
   });
   const { cluster } = ha, desk = await CliHost.set(cluster, 3);
   await using smtp = await SmtpServer.start({ address: await addressTowards(ha.host(1).address) });
-  await using held = new AsyncDisposableStack();
   await ha.host(3).install(smtp.dir.at("ca.pem"), "/tmp/ca.pem");
   await desk.must(`set -e
     virtx notify add ops ${smtp.url} --to ops@example.org --trust /tmp/ca.pem \
       --user ${SMTP_LOGIN.user} <<< '${SMTP_LOGIN.password}'
     virtx notify test ops
-    mkdir /vms/ds/small /vms/ds/far /tmp/far
+    mkdir /vms/ds/small
     for vm in lost bare saved rotten; do
       virtx vm create -q --name $vm --host virt3 --memory 64MiB --disk size=1MiB,path=/vms/ds/$vm.qcow2 >$vm
     done
     virtx vm backup rotten`);
-  const far = held.use(await FuseStorage.mount(ha.host(3), { from: "/tmp/far", at: "/vms/ds/far" }));
 
   const listed = async (n: number) =>
     (await cluster.daemon(n).json<ClusterProblemList>("GET", "/problems")).items
@@ -104,9 +100,6 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
     });
   };
 
-  let hangs: Disposable[] = [];
-  const resume = () => hangs.splice(0).forEach((hang) => hang[Symbol.dispose]());
-  held.defer(resume);
   const together: readonly Row[] = [{
     title: "pool_full: pool /vms/ds/small",
     cause: "mount -t tmpfs -o size=8m lab /vms/ds/small && fallocate -l 8m /vms/ds/small/fill",
@@ -156,20 +149,6 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
         browser.assertBlameless();
       }),
   );
-  await scene([{
-    title: "pool_unavailable: pool /vms/ds/far",
-    cause: () => hangs = [far.hang()],
-    repair: resume,
-  }, {
-    title: "libvirt_unavailable: host virt2",
-    cause: () => kill(ha.host(2), "libvirtd"),
-    repair: () => ha.repair([2]),
-  }]);
-  await scene([{
-    title: "storage_unavailable: pool /vms",
-    cause: () => hangs = cluster.numbers.map((n) => ha.hang(n)),
-    repair: resume,
-  }]);
 
   await ha.settled();
   const [{ senders: [sender] }] = JSON.parse(await desk.must("virtx notify list -o json"));

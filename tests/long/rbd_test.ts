@@ -23,10 +23,11 @@ import { diskAt, SharedStorage } from "../support/shared_storage.ts";
 import { deleteDisk, fixedKeys } from "../support/storage_drivers.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { numberedUuid } from "../support/vm_info.ts";
+import { walkLength } from "../support/walk_length.ts";
 import { RbdWriter } from "./support/rbd_writer.ts";
 
 /** The RBD driver on a real Ceph, without hosts. VIRTX_TEST_ROUNDS changes the number of take-overs. */
-const ROUNDS = Number(Deno.env.get("VIRTX_TEST_ROUNDS") ?? 200);
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 12, long: 200 });
 const VM = numberedUuid(1);
 
 const cluster = once(async () => {

@@ -13,10 +13,14 @@ import { silentProgress } from "../../scripts/progress.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { publicPem } from "../unit/pki/support/credentials.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
+import { delay } from "../../lib/std/delay.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 
 const PKI = "/var/lib/virtxd/pki";
 const DAY_MS = 86_400_000;
 const TIMEOUT_MS = 240_000;
+/** Between the migrations during a rotation of the CA. */
+const MIGRATION_PAUSE_MS = IS_LONG ? 0 : 4_000;
 
 Deno.test("VMs move within a secure cluster, whose hosts renew their certificates", async (t) => {
   const step = dependentSteps(t);
@@ -164,6 +168,7 @@ Deno.test("VMs move within a secure cluster, whose hosts renew their certificate
         assert.ok(performance.now() - began < 3 * TIMEOUT_MS, await status(one));
         await virtx(one, "vm", "migrate", "web1", "--host", there.name);
         await isOn(there, true);
+        await delay(MIGRATION_PAUSE_MS);
       }
       await until(
         "nothing to be left to do",

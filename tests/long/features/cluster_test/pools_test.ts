@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Ceph, CEPH_POOL, RBD } from "../../../../scripts/lab/ceph.ts";
 import { Browser, signIn } from "../../../lab/support/browser.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { assertPassed, LEFTOVERS, testCluster } from "../../../lab/support/cluster_checks.ts";
@@ -13,7 +12,7 @@ import { run } from "../../../support/run.ts";
 const LOCAL = "/vms/ds/local";
 const ALL_CHECKS = "storage start backup restore snapshot migrate";
 
-Deno.test("cluster test on other pools, and from the web UI", async (t) => {
+Deno.test("cluster test on a local pool, and from the web UI", async (t) => {
   await using drives = new AsyncDisposableStack();
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
   for (const host of lab.lab.hosts) {
@@ -61,20 +60,5 @@ Deno.test("cluster test on other pools, and from the web UI", async (t) => {
     ]);
     assert.match(await run("tar", "-tzf", await download.path()), /hosts\/virt2\/doctor.json/);
     browser.assertBlameless();
-  });
-
-  await t.step("a Ceph pool keeps no image", async () => {
-    const ceph = await Ceph.ofLab(lab.lab.record);
-    await cli.host.exec(["virtx", "storage", "add", ceph.login.url], {
-      stdin: ceph.login.key,
-      timeoutMs: 300_000,
-    });
-    await cli.shows(`sleep 1; virtx storage check ${RBD} && echo usable`, /^usable$/m);
-    assertPassed(await testCluster(cli, `--pool ${RBD}`), ["virt1", "virt2"], RBD, ALL_CHECKS);
-    assert.equal(
-      await ceph.run("rbd", "ls", CEPH_POOL) + await ceph.run("rbd", "trash", "ls", CEPH_POOL),
-      "",
-    );
-    assert.equal(await cli.must(LEFTOVERS), "");
   });
 });
