@@ -61,10 +61,7 @@ export class Handovers {
     this.#site.vms.find(vm, VERB);
     const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
     const { losses = [], warnings } = await this.#checkAll(record, options);
-    const delay = isNew || await this.#isVerified(vm)
-      ? []
-      : ["its replica is verified first, which reads all data"];
-    return [...boundedLosses(losses), ...warnings, ...delay];
+    return [...boundedLosses(losses), ...warnings, ...this.#delays(record, isNew)];
   }
 
   /**
@@ -80,6 +77,7 @@ export class Handovers {
     vms.find(vm, VERB);
     work.requireFree(vm, "capture", vms.what(vm, VERB));
     const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
+    for (const warning of this.#delays(record, isNew)) control.warn(warning);
     if ((remote ?? pools ?? networks) === undefined) {
       return await this.#switchReplicated(vm, options, control);
     }
@@ -103,6 +101,11 @@ export class Handovers {
         { cause: error },
       );
     }
+  }
+
+  /** Warnings of what makes a switchover take longer than one cycle. */
+  #delays(record: Replication, isNew: boolean): readonly string[] {
+    return isNew || this.#isVerified(record) ? [] : ["its replica is verified first, which reads all data"];
   }
 
   /** The VM's record with the remote and the maps of the request. */
@@ -146,7 +149,7 @@ export class Handovers {
         const record = await senders.source(vm);
         if (senders.stateOf(record).last) await this.#checkRemote(record, options);
         await senders.sync(vm, { control, keep: 0 });
-        if (await this.#isVerified(vm)) return;
+        if (this.#isVerified(await senders.source(vm))) return;
         const { found } = await senders.verify(vm, "resume", { control, keep: 0 });
         if (found.parts.length > 0) control.warn(`its replica ${differenceText(found)}`);
       }, control.signal);
@@ -233,8 +236,8 @@ export class Handovers {
   }
 
   /** A replica that 0.4.0 has written may be wrong, and a switchover would make that the VM. */
-  async #isVerified(vm: string): Promise<boolean> {
-    return this.#senders.stateOf(await this.#senders.source(vm)).verification.verified > 0;
+  #isVerified(record: Replication): boolean {
+    return this.#senders.stateOf(record).verification.verified > 0;
   }
 
   async #isAsHandedOver({ vm, promise }: Replication): Promise<boolean> {
