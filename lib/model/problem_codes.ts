@@ -340,7 +340,7 @@ export const PROBLEM_CODES = {
   ],
   remote_silent: [
     "warning",
-    "Remote does not answer",
+    "Remote is unavailable",
     msg`Check its power and network; see [virtx remote list]`,
   ],
   replica_discarded: [
