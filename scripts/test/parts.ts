@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { TOO_OLD_COMMIT } from "../../tests/long/support/version_before.ts";
 import { type Duration, durationOf, type Durations, total } from "./durations.ts";
 import { partition } from "./partition.ts";
 
@@ -25,9 +26,6 @@ const GUESTS = "guests";
 const PREVIOUS = "previous release";
 const TOO_OLD = "refused release";
 export const CHECK = "check";
-
-/** The release before the previous one, which the tests of the version gate run. */
-const TOO_OLD_COMMIT = "e482d40f7";
 
 /** Through these, a unit test runs what the build makes. */
 const PROGRAMS = ["tests/support/program.ts", "scripts/executable.ts"];

@@ -12,7 +12,6 @@ import { HALTABLE, haltAt } from "./support/victim.ts";
 import { SEED } from "../support/drawn_seed.ts";
 import { IS_LONG, sampleOf } from "../support/walk_length.ts";
 
-/** Whether there is time for all cases. */
 /** The time limit for recovery after all faults have ended, even on a busy machine. */
 const SETTLE_MS = 60_000;
 const LUN = "/dev/mapper/held";
@@ -139,7 +138,7 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
   };
 
   // CI has the chosen cases, and any other seed draws as many.
-  for (const one of SEED === 1 && !IS_LONG ? SHORT : sampleOf(allCases(), SHORT.length)) {
+  for (const one of SEED === 1 && !IS_LONG ? SHORT : sampleOf([...allCases()], SHORT.length)) {
     await step(`${one.vm} ${momentOf(one)}: ${one.victim}`, () => suffers(one));
   }
 });

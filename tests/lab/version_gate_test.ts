@@ -2,12 +2,11 @@
 import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { versionBefore } from "../long/support/version_before.ts";
+import { TOO_OLD_COMMIT, versionBefore } from "../long/support/version_before.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { LabDaemon } from "./support/lab_daemon.ts";
 import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
 
-const COMMIT_OF_0_6_0 = "e482d40f7";
 const SETTLE_MS = 60_000;
 const REFUSAL = /virtxd is too old on virt2 \(0\.6\.0\)[^]*upgrade to 0\.7\.0 there first/;
 
@@ -17,7 +16,7 @@ const SNAPSHOT = `serf members -name virt1 -format json
 
 Deno.test("a host refuses to start beside 0.6.0, and all hosts can be upgraded together", async (t) => {
   const step = dependentSteps(t);
-  const executable = await versionBefore(COMMIT_OF_0_6_0);
+  const executable = await versionBefore(TOO_OLD_COMMIT);
   await using up = await MigrationCluster.up(2, { executable });
   const { cluster } = up;
   const one = cluster.host(1);

@@ -180,23 +180,12 @@ const VOLATILE = [
   "version",
 ];
 
-/** Fields that only agree once no host has the previous version. That lists no `memorytotal`. */
-const NEWER = ["vcpus", "memory", "memorytotal", "hptotal", "cputotal", "vms"];
-
 function equal({ hosts }: Observation): string[] {
-  const isMixed = hosts.some(({ inventory }) =>
-    inventory?.hosts.values().some((host) => !("memorytotal" in host))
-  );
-  // The API of 0.3.0 and earlier does not have that field for any host.
-  const lacksCapabilities = hosts.some(({ inventory }) =>
-    inventory?.hosts.values().every((host) => !("capabilities" in host))
-  );
-  const ignored = [...VOLATILE, ...isMixed ? NEWER : [], ...lacksCapabilities ? ["capabilities"] : []];
   const [first, ...others] = hosts.filter(({ inventory }) => inventory !== undefined);
   if (!first?.inventory) return [];
   return others.flatMap((other) => [
-    ...differences(first, other, "VM", (host) => host.inventory?.vms, ignored),
-    ...differences(first, other, "host", (host) => comparableHosts(host, [first, other]), ignored),
+    ...differences(first, other, "VM", (host) => host.inventory?.vms, VOLATILE),
+    ...differences(first, other, "host", (host) => comparableHosts(host, [first, other]), VOLATILE),
   ]);
 }
 

@@ -197,10 +197,8 @@ export class LabCluster implements AsyncDisposable {
         const versions = new Map((await this.hosts(n)).map(({ uuid, fields }) => [uuid, fields.version]));
         return { uuid: this.uuid(n), own: versions.get(this.uuid(n)), versions };
       }));
-      // The first releases list no versions.
-      const listing = views.filter(({ own }) => own !== undefined);
-      const isAgreed = listing.every(({ versions }) =>
-        listing.every(({ uuid, own }) => versions.get(uuid) === own)
+      const isAgreed = views.every(({ versions }) =>
+        views.every(({ uuid, own }) => versions.get(uuid) === own)
       );
       return isAgreed || undefined;
     }, timeoutMs);

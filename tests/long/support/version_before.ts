@@ -8,6 +8,9 @@ const CACHE = `${ROOT}/.lab/cache`;
 /** The only release that can share a cluster with this version. */
 export const PREVIOUS_RELEASE = { version: PREVIOUS_VERSION, commit: "d52a01538" } as const;
 
+/** 0.6.0, the last release that this version refuses. */
+export const TOO_OLD_COMMIT = "e482d40f7";
+
 /**
  * The executable of the previous release, built from the history of this checkout; it is kept for the next
  * time.

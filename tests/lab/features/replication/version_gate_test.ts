@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { versionBefore } from "../../../long/support/version_before.ts";
+import { TOO_OLD_COMMIT, versionBefore } from "../../../long/support/version_before.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { TwoSites } from "../../support/two_sites.ts";
 import { pairVault } from "../../support/vault_sites.ts";
 
-/** 0.6.0, the last release that is refused. */
-const TOO_OLD_COMMIT = "e482d40f7";
 const TOO_OLD = /runs\s+a\s+virtxd\s+older\s+than\s+0\.7\.0;\s+upgrade\s+all\s+of\s+its\s+hosts/;
 
 Deno.test("a remote, a vault or a source of 0.6.0 is refused until it is upgraded", async (t) => {
