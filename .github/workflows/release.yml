@@ -117,6 +117,6 @@ jobs:
           GH_REPO: ${{ github.repository }}
         run: |
           version=${GITHUB_REF_NAME#v}
-          awk -v heading="## $version" '/^## / { wanted = $0 == heading; next } wanted' lib/docs/release-notes.md |
+          awk -v heading="## $version" '/^## / { wanted = $0 == heading; next } wanted' lib/docs/changelog.md |
             gh release create "$GITHUB_REF_NAME" --draft --title "virtxd $version" --notes-file - \
               "dist/release/releases/$version"/*

@@ -80,7 +80,7 @@ export async function layOut(root: string, executable: string = BUILT_EXECUTABLE
   }
   if (executable !== BUILT_EXECUTABLE) await Deno.copyFile(executable, root + PACKAGED_PROGRAM);
   await Deno.copyFile(`${executable}.cdx.json`, await placeFor(`${DOCUMENTS}/virtxd.cdx.json`));
-  const notes = await Deno.readFile(`${ROOT}/lib/docs/release-notes.md`);
+  const notes = await Deno.readFile(`${ROOT}/lib/docs/changelog.md`);
   await Deno.writeFile(await placeFor(`${DOCUMENTS}/changelog.gz`), gzipSync(notes));
   await Deno.symlink("virtx.1.gz", await placeFor("/usr/share/man/man1/virtxd.1.gz"));
   await Deno.writeTextFile(await placeFor(PACKAGED_UNIT_PATH), PACKAGED_UNIT);
