@@ -3,7 +3,7 @@ import { must } from "./command.ts";
 import { ROOT } from "./paths.ts";
 
 /** The files that the test runner writes. They describe tests, and change neither those nor the product. */
-export const TEST_RECORDS: readonly string[] = [
+const TEST_RECORDS: readonly string[] = [
   "scripts/test/durations.json",
   "scripts/test/last_passed.tsv",
 ];

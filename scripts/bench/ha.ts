@@ -15,7 +15,7 @@ type Profile = LeaseTiming & { readonly goalS: number };
 
 /**
  * The stop-watch of high availability, for benchmarks.md: from a power cut to the "up" of a Linux
- * guest on another host. tests/long/features/ha/ha_test.ts prints the times of the other faults.
+ * guest on another host. The tests in tests/long/features/ha print the times of the other faults.
  */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0) {

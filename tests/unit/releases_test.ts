@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What the previous release accepted still works. If this fails, fix the product: recordings never change. */
+/** What the previous release accepted still works. If this fails, fix the product, not the recording. */
 import assert from "node:assert/strict";
 import type { OpenApiDocument } from "../../lib/api/docs/openapi.ts";
 import type { Command, Flag } from "../../lib/cli/core/command.ts";

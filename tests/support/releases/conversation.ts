@@ -55,7 +55,7 @@ export async function recordConversation(commit: string): Promise<Conversation> 
   await must(["install", "-D", `${import.meta.dirname}/peer_tap.ts`, `${directory}/${TAP}`]);
   await Deno.writeTextFile(
     `${directory}/lib/peers/peer_client.ts`,
-    `import { tap } from "${directory}/${TAP}";\ntap(PeerClient.prototype);\n`,
+    `import tap from "${directory}/${TAP}";\ntap(PeerClient.prototype);\n`,
     { append: true },
   );
   const overheard = await overhear(await buildIn(directory));

@@ -13,7 +13,7 @@ export interface Overheard {
   readonly answered: readonly unknown[];
 }
 
-export function tap(client: PeerClient): void {
+export default function tap(client: PeerClient): void {
   const { exchange } = client;
   client.exchange = function <T>(this: PeerClient, ...[peer, request, read]: Parameters<typeof exchange<T>>) {
     const { method = "GET", path, body, isBinary } = request;

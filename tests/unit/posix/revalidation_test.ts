@@ -7,7 +7,7 @@ import { LocalFiles } from "../../../lib/posix/local_files.ts";
 import { LookingFiles } from "../../../lib/posix/thrifty_worker.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
-// tests/long/nfs_test.ts shows that this has the wanted effect on a real NFS client.
+// tests/platforms/nfs_test.ts shows that this has the wanted effect on a real NFS client.
 Deno.test("with NFS, the nearest directory that exists and the file are revalidated before each look", async () => {
   using libc = Libc.open();
   await using directory = await TempDir.create();

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The rules of the watch. platforms/kernel_hosts_test.ts has it with a real LUN that is full, or taken away. */
+/** The rules of the watch. platforms/kernel_hosts_test.ts has it with a real LUN that is full or gone. */
 import assert from "node:assert/strict";
 import { Health } from "../../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../../lib/diagnostics/log.ts";
