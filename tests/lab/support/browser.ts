@@ -5,11 +5,15 @@ import { type Browser as Chromium, type BrowserContext, chromium, type Page } fr
 import { BROWSER_PACKAGES, ensureOnly } from "../../../scripts/packages.ts";
 import { silentProgress } from "../../../scripts/progress.ts";
 import { shellWord } from "../../../lib/model/operand.ts";
+import { SEED } from "../../support/drawn_seed.ts";
 import { TempDir } from "../../support/temp_dir.ts";
+import { IS_LONG } from "../../support/walk_length.ts";
 
 /** A guest takes a minute to boot on a busy machine. */
 const PATIENCE_MS = 120_000;
 const WIDE = { width: 1440, height: 900 }, NARROW = { width: 375, height: 740 };
+/** The last one is that of a new page, so a test goes on with it. */
+const LOOKS = [[NARROW, "dark"], [NARROW, "light"], [WIDE, "dark"], [WIDE, "light"]] as const;
 
 /** If this variable names a directory, {@link Browser.inspect} puts screenshots there. */
 const SCREENSHOTS = Deno.env.get("VIRTX_SCREENSHOTS");
@@ -19,6 +23,7 @@ const WITHOUT_NETLINK = `${import.meta.dirname}/without_netlink.ts`;
 export class Browser implements AsyncDisposable {
   readonly #chromium: Chromium;
   readonly #offences: string[] = [];
+  #inspections = 0;
   /** With their errors. They explain a page that stays blank. */
   readonly failedRequests: string[] = [];
 
@@ -93,19 +98,20 @@ export class Browser implements AsyncDisposable {
 
   /**
    * Looks at what a page shows, wide and narrow, light and dark. It notes what axe finds against
-   * WCAG 2.2 AA or its own advice, and what is wider than the window.
+   * WCAG 2.2 AA or its own advice, and what is wider than the window. axe is costly, so it gets one
+   * of the four looks, in turn from one that the seed chooses. The long form gives it all.
    */
   async inspect(page: Page, name: string): Promise<void> {
     await page.evaluate(`globalThis.axe ? 0 : (() => { ${axe.source} })()`);
-    for (const size of [NARROW, WIDE]) {
+    const turn = (SEED + this.#inspections++) % LOOKS.length;
+    for (const [at, [size, colorScheme]] of LOOKS.entries()) {
       await page.setViewportSize(size);
-      for (const colorScheme of ["dark", "light"] as const) {
-        await page.emulateMedia({ colorScheme });
-        const look = `${name}-${size.width}-${colorScheme}`;
-        const breaches = await page.evaluate<string[]>(BREACHES);
-        this.#offences.push(...breaches.map((breach) => `${look}: ${breach}`));
-        if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${look}.png`, caret: "initial" });
-      }
+      await page.emulateMedia({ colorScheme });
+      const look = `${name}-${size.width}-${colorScheme}`;
+      const breaches = await page.evaluate<string[]>(OVERFLOWS);
+      if (IS_LONG || at === turn) breaches.push(...await page.evaluate<string[]>(VIOLATIONS));
+      this.#offences.push(...breaches.map((breach) => `${look}: ${breach}`));
+      if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${look}.png`, caret: "initial" });
     }
   }
 
@@ -114,18 +120,19 @@ export class Browser implements AsyncDisposable {
   }
 }
 
-const BREACHES = `(async () => {
+const OVERFLOWS = `(async () => {
   await new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)));
+  const wide = [...document.querySelectorAll("html, main, dialog")].filter((one) => one.scrollWidth > one.clientWidth);
+  return wide.map((one) => one.localName + " is too wide");
+})()`;
+
+const VIOLATIONS = `(async () => {
   const { violations } = await axe.run({
     preload: false,
     resultTypes: ["violations"],
     runOnly: ["wcag2a", "wcag2aa", "wcag21a", "wcag21aa", "wcag22aa", "best-practice"],
   });
-  const wide = [...document.querySelectorAll("html, main, dialog")].filter((one) => one.scrollWidth > one.clientWidth);
-  return [
-    ...violations.flatMap(({ id, nodes }) => nodes.map((node) => id + " " + node.html + " " + node.failureSummary)),
-    ...wide.map((one) => one.localName + " is too wide"),
-  ];
+  return violations.flatMap(({ id, nodes }) => nodes.map((node) => id + " " + node.html + " " + node.failureSummary));
 })()`;
 
 /** Signs in on the login screen that a page shows. */
