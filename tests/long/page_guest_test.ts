@@ -76,8 +76,7 @@ Deno.test("an operator looks into a guest", async (t) => {
     );
     assert.match(await cli.must(atTerminal("virtx vm guest get web1")), /\/srv +ext4 .* 100 % +data.qcow2/);
     assert.match(await cli.must(atTerminal("virtx vm top --sort iops -o wide")), /WRITE LATENCY\nweb1 /);
-    assert.match(await cli.must(atTerminal("virtx vm top web1 --once")), /^WRITE LATENCY .* ms/m);
-    assert.doesNotMatch(await cli.must("virtx vm top web1"), /LATENCY/);
+    assert.match(await cli.must("virtx vm top web1"), /^WRITE LATENCY .* ms/m);
     const text = await scrape();
     assert.match(text, /^virtxd_vm_filesystem_used_bytes{.*mountpoint="\/srv",fstype="ext4"} 2\d{7}$/m);
     assert.equal(Number(/^virtxd_vm_start_time_seconds{.*} (.*)/m.exec(text)?.[1]), upsince / 1000);
@@ -148,10 +147,9 @@ Deno.test("an operator looks into a guest", async (t) => {
         );
       }
       await cli.shows(
-        atTerminal("virtx vm history web1"),
+        "virtx vm history web1",
         /^Guest memory +[\d.]+ MiB.*^Write latency +[\d.]+ ms/ms,
       );
-      assert.doesNotMatch(await cli.must("virtx vm history web1"), /Guest memory|latency/);
       assert.doesNotMatch(await cli.must(`virsh dumpxml --inactive ${uuid}`), /virtxd-started/);
     },
   );
