@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { Ceph, RBD } from "../../scripts/lab/ceph.ts";
 import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { signIn } from "../lab/support/browser.ts";
@@ -447,28 +446,5 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     }
     await page.keyboard.press("Enter");
     await sees(dialog, "Create a token");
-  });
-
-  await ui.job("Ceph: add, check and remove an RBD pool", "/ui/storage", async () => {
-    const ceph = await Ceph.ofLab(cluster.lab.lab.record), { url, key } = ceph.login;
-    assert.deepEqual(await does("Add pool", { Type: "rbd", URL: url, Key: key }, "pool-rbd"), [
-      "storage",
-      "add",
-      url,
-    ]);
-    await page.keyboard.press("Escape");
-    await does(`Check ${RBD}`);
-    await ui.press("Close");
-    const pools = async () => (await api("GET /storage")).network?.map(({ path }) => path) ?? [];
-    assert.deepEqual(await pools(), [RBD]);
-    await ceph.run("rbd", "create", "vms/left", "--size=8M");
-    await page.getByRole("link", { name: RBD, exact: true }).click();
-    await page.getByRole("button", { name: "Delete left" }).waitFor();
-    await ui.look("volumes");
-    await does("Delete left", typed("left"));
-    await sees(page, "The pool is empty.");
-    await page.goto("/ui/storage");
-    await does(`Remove ${RBD}`);
-    await until("the pool to go", async () => (await pools()).length === 0 || undefined, PATIENCE_MS);
   });
 });

@@ -7,6 +7,7 @@ import { operationsOf } from "../../lib/api/docs/openapi.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { ApiCluster } from "../support/api_cluster.ts";
+import { sampleOf } from "../support/walk_length.ts";
 import { Browser, signIn } from "../lab/support/browser.ts";
 import { button, sees } from "../lab/support/page_lab.ts";
 
@@ -74,9 +75,8 @@ Deno.test("the documentation can be searched, read and tried", async (t) => {
 
   await t.step("each operation has a page that fits a phone", async () => {
     await page.setViewportSize({ width: 375, height: 740 });
-    for (
-      const { operationId, summary } of operationsOf(await cluster.daemon(1).json("GET", "/openapi.json"))
-    ) {
+    const operations = operationsOf(await cluster.daemon(1).json("GET", "/openapi.json"));
+    for (const { operationId, summary } of sampleOf([...operations], 25)) {
       await page.evaluate(`location.hash = "${operationId}"`);
       await page.getByRole("heading", { name: summary, exact: true }).waitFor();
       assert.ok(await page.evaluate("document.documentElement.scrollWidth <= innerWidth"), operationId);

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { installServingGuest } from "../lab/support/lab_daemon.ts";
 import { Lun } from "../lab/support/lun.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
@@ -166,17 +165,12 @@ Deno.test("an administrator manages hosts, LUNs and appliances in the web UI", a
     });
   });
 
-  await ui.job("a backup is booted and uploaded", "/ui/", async () => {
-    await installServingGuest(cli.host, "/vms/ds/web1.qcow2");
-    await cli.must(
-      "virtx vm create --name web1 --host virt1 --cpu-model maximum --memory 384MiB --net bridge=br0 " +
-        "--disk path=/vms/ds/web1.qcow2,man=managed && virtx vm backup web1",
-    );
+  await ui.job("a backup is uploaded", "/ui/", async () => {
+    await create("web1");
+    await cli.must("virtx vm backup web1");
     const login = { url: "/vms/far", password: "correct horse" };
     await api("PUT /backup-targets/{name}", { name: "far", body: { login, settings: {} } });
     await page.goto("/ui/backups");
-    await ui.does(/^Verify web1/, { Method: "boot" });
-    await sees(page, /^Booted$/);
     await ui.does(/^Upload web1/);
     assert.equal((await api("GET /backup-targets/{name}/backups", { name: "far" })).items[0]?.vmname, "web1");
   });

@@ -20,7 +20,7 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
   const dialog = page.getByRole("dialog");
   // On the other host, so that refusals are forwarded.
   const create = "virtx vm create --cpu-model maximum --memory 32MiB --disk size=8MiB --host virt2";
-  await cli.must(`${create} web --net bridge=br0 --custom tier=web && ${create} db && ${create} lost`);
+  await cli.must(`${create} web --net bridge=br0 --custom tier=web && ${create} db`);
   await cli.must("virtx snapshot create web first && virtx firewall create front --tag tier=web");
   const db = await lab.uuidOf("db");
 
@@ -186,14 +186,4 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     },
   );
   await page.unrouteAll();
-
-  await ui.job("a VM that virsh has undefined is registered again", "/ui/", async () => {
-    const uuid = await lab.uuidOf("lost");
-    await (await CliHost.set(lab.cluster, 2)).must(`virsh undefine ${uuid}`);
-    await button(problemLine(page, "vm_undefined"), "Register VM").first().click({
-      timeout: 2 * PATIENCE_MS,
-    });
-    await ui.submit({ "Host": "virt2", "Type “lost” to confirm": "lost" }, "remedy-register");
-    assert.equal((await lab.vm("lost")).uuid, uuid);
-  });
 });

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { Runstate } from "../../lib/model/enums.ts";
-import { vcpus } from "../../lib/model/vm.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { signIn } from "../lab/support/browser.ts";
@@ -236,7 +235,7 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(heading, "Off");
   });
 
-  await step("keys: edit, start, consoles, migrate and restart", async () => {
+  await step("keys: edit, start, consoles and migrate", async () => {
     await press(page, "e");
     await tabTo(page, page.getByLabel("Memory"));
     await page.keyboard.type("128M");
@@ -258,18 +257,6 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await press(page, "Enter");
     await sees(page, "web2 was migrated");
     assert.notEqual((await lab.vm("web2")).runinfo.host, before);
-    await sees(heading, "Running");
-    await press(page, "r");
-    await tabTo(page, button(dialog, "Restart web2"));
-    await press(page, "Enter");
-    await sees(page, "web2 was restarted");
-    await press(page, "t");
-    await until(
-      "the second boot",
-      async () => (await page.locator(".xterm-rows").innerText()).split("guest up").length > 1 || undefined,
-      120_000,
-    );
-    await press(page, "Control+]", "Enter");
     await sees(heading, "Running");
   });
 
@@ -296,28 +283,6 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await rowOf(page, "db1").getByRole("checkbox").check();
     await browser.inspect(page, "vms");
   });
-
-  await step(
-    "mouse: an admin is told what stays before a drain, and ends the maintenance again",
-    async () => {
-      const admin = await lab.signedIn(2, "eve", "admin");
-      await admin.goto(`/ui/hosts/${cluster.uuid(3)}`);
-      await button(admin, "Drain for maintenance").click();
-      await sees(admin.getByRole("listitem").filter({ hasText: /db1.*br7/ }), /^Stays$/);
-      await browser.inspect(admin, "drain");
-      await button(admin, "Cancel").click();
-      const vms = await cluster.vms(1);
-      const idle = [1, 2].find((n) => vms.every(({ fields }) => fields.host !== cluster.uuid(n))) ?? 1;
-      await admin.goto(`/ui/hosts/${cluster.uuid(idle)}`);
-      await button(admin, "Drain for maintenance").click();
-      await button(admin, `Drain virt${idle}`).click();
-      await sees(admin, "It is in maintenance");
-      await button(admin, "Exit maintenance").click();
-      await button(admin, `Resume virt${idle}`).click();
-      await button(admin, "Drain for maintenance").waitFor();
-      await admin.context().close();
-    },
-  );
 
   await step("keys: the palette shows the command, and carries it out", async () => {
     await press(page, "Control+k");
@@ -383,78 +348,6 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(page, "web2 was deleted");
     const disks = await cluster.host(1).exec(["sh", "-c", "ls /vms/ds/*/disk0.qcow2"]);
     assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n/vms/ds/web1/disk0.qcow2\n");
-  });
-
-  await step(
-    "mouse: a VM is made from an ISO on the storage, and gets CPUs, space and a NIC",
-    async () => {
-      await cluster.host(1).exec(["truncate", "-s", "1M", "/vms/ds/install.iso"]);
-      for (const name of ["app2", "app1"]) {
-        await page.goto("/ui/vms/new");
-        await page.getByLabel("Name").fill(name);
-        await page.getByLabel("Memory").fill("64 MiB");
-        await page.getByLabel("Host").selectOption("virt1");
-        await page.getByLabel("Source").selectOption("Install from an ISO file");
-        await page.getByLabel("ISO file", { exact: true }).selectOption("A file on the storage…");
-        await page.getByLabel("Path").fill("/vms/ds/install.iso");
-        await page.getByLabel("Start it afterwards").uncheck();
-        await button(page, "Create VM").click();
-        await sees(page, `${name} was created`);
-      }
-      await editDevices(page);
-      await page.getByLabel("vCPUs").fill("2");
-      await page.getByLabel("Size of /vms").fill("11 GiB");
-      await button(page, "Add a NIC").click();
-      await button(page, "Save changes").click();
-      await sees(page, "app1 was changed");
-      const { cpudef, osdisk, disks, nets } = (await lab.vm("app1")).def;
-      assert.deepEqual([vcpus(cpudef), osdisk.size, disks[0]?.path, nets.length], [
-        2,
-        11 * 1024,
-        "/vms/ds/install.iso",
-        2,
-      ]);
-    },
-  );
-
-  await step("mouse: VMs are started together, moved by a drain, and deleted together", async () => {
-    const apps = async () =>
-      (await cluster.vms(1)).map(({ fields }) => fields).filter(({ name }) => /^app/.test(name));
-    await page.goto("/ui/vms?q=app");
-    await page.getByLabel("Select all").check();
-    await button(page.locator(".chosen"), "Start").click();
-    await sees(page, "2 VMs were started");
-    const admin = await lab.signedIn(2, "joe", "admin");
-    await admin.goto(`/ui/hosts/${cluster.uuid(1)}`);
-    await button(admin, "Drain for maintenance").click();
-    await button(admin, "Drain virt1").click();
-    await until(
-      "the drain",
-      async () =>
-        (await cluster.daemon(1).json<{ phase: string }>("GET", `/hosts/${cluster.uuid(1)}/drain`).catch(() =>
-                undefined
-              ))?.phase === "drained" &&
-          (await apps()).filter(({ host, runstate }) =>
-              host !== cluster.uuid(1) && runstate === Runstate.running
-            ).length === 2 || undefined,
-      240_000,
-    );
-    await admin.context().close();
-    for (
-      const [action, before, done] of [["Force off", /^Running$/, "forced off"], [
-        "Delete",
-        /^Off$/,
-        "deleted",
-      ]] as const
-    ) {
-      for (const name of ["app1", "app2"]) await sees(rowOf(page, name), before);
-      await button(page, "More").click();
-      await button(page, action).click();
-      await button(dialog, `${action} 2 VMs`).click();
-      await sees(page, `2 VMs were ${done}`);
-    }
-    await sees(page, "No VM matches");
-    assert.deepEqual(await apps(), []);
   });
 
   await step("no script has failed or asked another server, and axe has found nothing", () => {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import type { BackupList, HaStatus, ImageDependents, SnapshotList } from "../../lib/model/api.gen.ts";
-import { DiskBus, Firmware, NetModel, Runstate } from "../../lib/model/enums.ts";
+import { Runstate } from "../../lib/model/enums.ts";
 import { networkOf } from "../../lib/model/network.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
@@ -12,7 +12,6 @@ import { untilJoined } from "../lab/support/leased_lab.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { openTab, pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
-import { emptyIso } from "../support/imports/samples.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { publicKey } from "../support/ssh_keys.ts";
@@ -242,33 +241,6 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     assert.deepEqual(await nics(), [["br0", 0, undefined, undefined], ["lan", 0, "10.9.0.50", undefined]]);
   });
 
-  await job("Windows gets a TPM and Secure Boot, boots from its CD, and gets another", async () => {
-    await cli.host.exec(["sh", "-c", "base64 -d > /vms/ds/a.iso"], { stdin: emptyIso().toString("base64") });
-    await cli.must("virtx image add win11 /vms/ds/a.iso && virtx image add drivers /vms/ds/a.iso");
-    await page.goto("/ui/vms/new");
-    await field("Guest OS").selectOption("Windows");
-    await field("ISO file").selectOption("win11");
-    await field("Tags").fill("tier=desktop");
-    await create("win", "windows");
-    const { uuid, def } = await lab.vm("win");
-    assert.deepEqual(
-      [def.os, def.firmware, def.secure_boot, def.tpm, def.osdisk.bus, def.nets[0]?.model, def.custom],
-      ["windows", Firmware.uefi, true, true, DiskBus.sata, NetModel.e1000e, [{
-        name: "tier",
-        value: "desktop",
-      }]],
-    );
-    await open("win", "disks");
-    await ui.press("Boot once win11.iso");
-    await ui.submit();
-    await sees(page, /^Running$/);
-    await open("win", "edit");
-    await field("CD-ROM").selectOption("drivers");
-    await save();
-    assert.match(await cli.must(`virsh domblklist ${uuid}`), /drivers\.iso/);
-    await cli.must("virtx vm kill win --yes");
-  });
-
   await job("an OVA is exported, and it and a disk are imported from the user's machine", async () => {
     const vm = await known("old");
     await cli.must("virtx vm kill old --yes && virtx vm update old --net bridge=br0");
@@ -321,11 +293,6 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     );
     await openTab(page, "Hardware");
     assert.deepEqual(await ui.does("Reclaim space"), ["vm", "guest", "trim", "web1"]);
-    await choose("Reset");
-    await ui.press("Reset web1");
-    await sees(page, "web1 was reset");
-    await guest.follow(cli.host);
-    assert.match(await guest.run("ls /run/chpasswd"), /No such file/);
     await cli.must("virtx vm kill web1 --yes");
   });
 

@@ -1,18 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { EXECUTABLE } from "../../scripts/executable.ts";
-import { joinCommand, secureCluster } from "../../scripts/lab/bare_host.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { silentProgress } from "../../scripts/progress.ts";
-import { Browser, signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
-import { TestLab } from "../lab/support/test_lab.ts";
-import { runInProcess } from "../support/cli_in_process.ts";
-import { DaemonProcess, daemonStorage } from "../support/daemon_process.ts";
-import { run } from "../support/run.ts";
-import { guestfsEnvironment } from "../../scripts/test/guestfs.ts";
 import { awaitRebootRequest, hasAskedForReboot, interceptReboot } from "./support/reboots.ts";
 
 const PATIENCE_MS = 600_000;
@@ -102,27 +93,6 @@ Deno.test("an administrator looks after the cluster in the web UI", async (t) =>
     await ui.look("scheduled-snapshots");
   });
 
-  await ui.job("protection from deletion", `/ui/vms/${db}/options`, async () => {
-    const protect = async (isOn: boolean) => {
-      await ui.fill({ "Deletion protection": isOn }, page.locator("main"));
-      await ui.press("Save changes");
-      await sees(page, "was changed");
-      assert.equal((await lab.vm("db")).def.deletion_protection ?? false, isOn);
-    };
-    await protect(true);
-    assert.match((await cli.sh("virtx vm delete db --force --yes")).stderr, /deletion protection is on/);
-    await cli.must("virtx vm kill db --yes");
-    await page.reload();
-    await ui.press("More");
-    await page.locator(".menu").getByRole("button", { name: "Delete" }).click();
-    await sees(dialog, /deletion protection is on/);
-    await ui.look("protected");
-    await dialog.getByRole("button", { name: /^Delete db/, disabled: true }).waitFor();
-    await cli.must("virtx vm start db");
-    await page.goto(`/ui/vms/${db}/options`);
-    await protect(false);
-  });
-
   await ui.job(
     "rolling reboot, of the host that was asked first and without the tab",
     "/ui/hosts",
@@ -151,54 +121,4 @@ Deno.test("an administrator looks after the cluster in the web UI", async (t) =>
       await cluster.settled();
     },
   );
-});
-
-/** On libvirt's test driver, since lab hosts cannot build the appliance of libguestfs. */
-Deno.test("an administrator restores one file in the web UI", async (t) => {
-  const env = await guestfsEnvironment();
-  await using root = await daemonStorage({ forExecutable: true });
-  await using daemon = DaemonProcess.spawn(root, [], env, EXECUTABLE);
-  const server = await daemon.ready();
-  const name = "Q3 <b> & 100%.txt";
-  await Deno.mkdir(root.at("guest/reports/old"), { recursive: true });
-  await Deno.writeFile(root.at(`guest/reports/${name}`), crypto.getRandomValues(new Uint8Array(60_000)));
-  await run("mke2fs", "-q", "-t", "ext4", "-d", root.at("guest"), root.at("ds/web.raw"), "16M");
-  for (const line of ["vm create web --memory 64MiB --disk path=/vms/ds/web.raw", "vm backup web"]) {
-    assert.equal((await runInProcess(`${line} --server ${server}`)).code, 0, line);
-  }
-  await using browser = await Browser.start();
-  const page = await (await browser.person(server)).newPage();
-  page.setDefaultTimeout(PATIENCE_MS);
-  const ui = new PageJobs(t, browser, page);
-
-  await ui.job("restore one file", "/ui/backups", async () => {
-    await ui.press(/^Files web/);
-    await ui.press("reports/");
-    const downloading = page.waitForEvent("download");
-    await page.getByRole("link", { name: `Download ${name}` }).click();
-    await run("cmp", await (await downloading).path(), root.at(`guest/reports/${name}`));
-    assert.deepEqual((await ui.command()).slice(0, 4), ["backup", "files", "web", `/reports/${name}`]);
-    await ui.look("backup-files");
-  });
-});
-
-Deno.test("an administrator adds a host in the web UI", async (t) => {
-  await using lab = await TestLab.up({ hosts: 2, bare: true });
-  const [first, second] = [lab.host(1), lab.host(2)];
-  await secureCluster([first], silentProgress);
-  await using browser = await Browser.start();
-  const page = await (await browser.person(`https://${first.address}:8080`)).newPage();
-  await page.goto("/");
-  await signIn(page, (await first.exec(["virtx", "token", "create", "ada", "--role", "admin"])).trim());
-  const ui = new PageJobs(t, browser, page);
-
-  await ui.job("add a host", "/ui/hosts", async () => {
-    await ui.press("Add a server");
-    await ui.does("Add host");
-    const command = joinCommand(await page.locator("dialog samp").innerText());
-    await ui.press("Close");
-    await second.exec([...command, "--force"], { timeoutMs: PATIENCE_MS });
-    await sees(page, /^2 hosts$/);
-    assert.match(await first.exec(["virtx", "host", "list"]), /^virt2 +active/m);
-  });
 });

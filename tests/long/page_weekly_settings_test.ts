@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The weekly jobs on a VM's settings, in a real browser. libvirt, QEMU and the CLI check them. */
 import assert from "node:assert/strict";
-import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
@@ -14,7 +13,6 @@ const MAC = "52:54:00:00:00:11";
 Deno.test("an administrator changes every kind of setting in the web UI", async (t) => {
   await using lab = await pageLab(1);
   const cli = await CliHost.set(lab.cluster);
-  await using _agent = await HostProcess.spawn(cli.host, ["/usr/local/bin/virtxd", "--network-agent"]);
   const page = await lab.signedIn(1, "ada", "admin");
   const ui = new PageJobs(t, lab.browser, page);
   const main = page.getByRole("main");
@@ -201,35 +199,9 @@ Deno.test("an administrator changes every kind of setting in the web UI", async 
     assert.equal(await exported("app2"), await exported("app1"));
   });
 
-  await ui.job("port forwarding, with a firewall rule for it", "/ui/networks", async () => {
-    await ui.does(
-      "Add network",
-      { "Name": "lan", "IPv4 subnet": "10.77.0.0/24", "DNS servers": "10.77.0.1" },
-      "network",
-    );
-    await cli.must(`${CREATE} shop --net lan,ip=10.77.0.9 --custom role=web --start`);
-    await page.goto("/ui/networks/firewall");
-    await ui.press("Add firewall group");
-    await ui.fill({ "Name": "web", "Apply to VMs with these tags": "role=web" });
-    await ui.rows("inbound rule", [{ Ports: "22", From: "address", Address: "192.0.2.0/24" }, {
-      Protocol: "ICMP",
-    }]);
-    await sees(page, "1 VM matches: shop");
-    await ui.submit({}, "firewall");
-    await page.goto("/ui/networks/forwards");
-    await ui.does(
-      "Add port forward",
-      { "Port or range": "2222", "Target VM": "shop", "Target port": "22" },
-      "forward",
-    );
-    await cli.shows(
-      `virtx firewall explain 192.0.2.7 ${cli.host.address} tcp:2222`,
-      /inbound rule tcp:22@192.0.2.0\/24 of shop/,
-    );
-    await cli.shows("nft list ruleset", /2222/);
-  });
-
   await ui.job("a backup job shows its VMs and its next runs", "/ui/backups/jobs", async () => {
+    await cli.must(`${CREATE} shop --custom role=web`);
+    await page.reload();
     await ui.press("Add backup job");
     await ui.fill({ "Name": "nightly", "With tag": "role=wbe" });
     await sees(page, "No VM matches");

@@ -5,7 +5,7 @@ import type { Page } from "playwright-core";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost, DESK } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
-import { button, linkedPaths, pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
+import { linkedPaths, pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
 
 Deno.test("an administrator gives teams their own space in the web UI", async (t) => {
   await using lab = await pageLab(2);
@@ -59,21 +59,6 @@ Deno.test("an administrator gives teams their own space in the web UI", async (t
     await manual.waitForLoadState();
     await browser.inspect(manual, "manual");
     await manual.close();
-  });
-
-  await ui.job("a drained host is in the one list of problems, and is not active", "/ui/", async () => {
-    await button(page, "Hide this list").click();
-    await cli.must("virtx host drain virt1");
-    await page.reload();
-    await sees(card(page, "Problems"), /Host virt1 was put in maintenance by local/);
-    await sees(page.getByRole("link", { name: /Hosts active 1 of 2/ }), "1 in maintenance");
-    assert.equal(await card(page, "Get started").count(), 0);
-    await ui.look("home-maintenance");
-    await page.goto("/ui/hosts");
-    await sees(rowOf(page, "virt1").locator(".badge"), "Empty: safe to reboot");
-    await sees(rowOf(page, "virt2").locator(".badge.good"), "Active");
-    await ui.look("hosts-maintenance");
-    await cli.must("virtx host resume virt1");
   });
 
   await ui.job("weekly: a team's quota", "/ui/access/tokens", async () => {

@@ -149,9 +149,25 @@ Deno.test("an administrator backs up, restores and reverts in a browser", async 
     assert.deepEqual((await lab.vm("crm2")).def.nets.map(({ name }) => name), ["br0"]);
   });
 
+  await ui.job("an RBD pool is added and checked, and a stray volume is deleted", "/ui/storage", async () => {
+    const ceph = await Ceph.ofLab(lab.cluster.lab.lab.record);
+    const { url, key } = ceph.login;
+    const words = await ui.does("Add pool", { Type: "rbd", URL: url, Key: key }, "pool-rbd");
+    assert.deepEqual(words, ["storage", "add", url]);
+    await page.keyboard.press("Escape");
+    await ui.does(`Check ${RBD}`);
+    await ui.press("Close");
+    assert.deepEqual((await lab.api("GET /storage")).network?.map(({ path }) => path), [RBD]);
+    await ceph.run("rbd", "create", "vms/left", "--size=8M");
+    await page.getByRole("link", { name: RBD, exact: true }).click();
+    await page.getByRole("button", { name: "Delete left" }).waitFor();
+    await ui.look("volumes");
+    await ui.does("Delete left", { "Type “left” to confirm": "left" });
+    await sees(page, "The pool is empty.");
+  });
+
+  await cli.must("virtx snapshot create mail monday");
   await ui.job("a move to Ceph drops snapshots only if asked", await tabOf("mail", "disks"), async () => {
-    const { url, key } = (await Ceph.ofLab(lab.cluster.lab.lab.record)).login;
-    await cli.must(`virtx storage add '${url}' <<< '${key}' && virtx snapshot create mail monday`);
     await ui.press("Move disk0.qcow2");
     await ui.fill({ Pool: RBD });
     await sees(dialog, /has snapshots that cannot move.*monday/);
