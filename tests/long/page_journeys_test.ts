@@ -1,10 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Three whole jobs of an administrator, done in the browser alone. The shell only sets scenes and checks. */
+/** Four whole jobs of an administrator, done in the browser alone. The shell only sets scenes and checks. */
 import assert from "node:assert/strict";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { button, pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
+import { installServingGuest } from "../lab/support/lab_daemon.ts";
+import { ServingGuest } from "../lab/support/serving_guest.ts";
+import { startSpinningGuest } from "../lab/support/spinning_guest.ts";
 
 const FLEET = Array.from({ length: 13 }, (_, at) => `app${at + 1}`);
 
@@ -160,4 +163,38 @@ Deno.test("an administrator's journeys need neither the manual nor a shell", asy
     );
     await cli.must("virtx vm kill files files-restored --yes");
   });
+
+  await ui.job(
+    "a slow VM on a busy host names its IOPS limit, which is raised from there",
+    "/ui/vms",
+    async () => {
+      await installServingGuest(cli.host, "/vms/ds/db.qcow2");
+      await cli.must(
+        `virtx vm create db --host virt1 --cpu-model maximum --memory 384MiB --cpu-pin 0 --start \
+      --disk path=/vms/ds/db.qcow2,man=managed --disk size=32MiB,iops=5`,
+      );
+      await using guest = await ServingGuest.find(cli, "db");
+      await guest.run(
+        "while :; do dd if=/dev/zero of=/dev/vdb bs=4k count=1 conv=fsync; done >/dev/null 2>&1 &",
+      );
+      await startSpinningGuest(cli, "build");
+      await page.getByLabel("Search the VMs").fill("db");
+      await page.getByRole("link", { name: "db", exact: true }).click();
+      await sees(page.locator(".neighbours"), "build");
+      await sees(page.locator(".slowness li").first(), /is at its limit of 5 IOPS/);
+      await cli.must("virtx vm kill build --yes");
+      await sees(page.locator(".series.limit"), "limit of vdb");
+      await ui.look("journey-slow");
+      await ui.press("Change the limit");
+      await page.getByLabel(/^Size of/).fill("64 MiB");
+      await page.getByLabel(/^IOPS of/).fill("5000");
+      await ui.press("Save changes");
+      await sees(page.getByRole("table", { name: "Devices" }), /64 MiB .* at most 5000 IOPS/);
+      await ui.look("journey-hardware");
+      assert.match(
+        await cli.must(`virsh blkdeviotune ${await lab.uuidOf("db")} vdb`),
+        /total_iops_sec : 5000\n/,
+      );
+    },
+  );
 });
