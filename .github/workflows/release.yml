@@ -104,7 +104,7 @@ jobs:
           printf '%s\n' "${KEY:?Set the secret RELEASE_KEY}" >"$secrets/key"
           printf '%s\n' "$PASSPHRASE" >"$secrets/passphrase"
           unset KEY PASSPHRASE
-          npx --yes deno@2.9.10 task release --key "$secrets/key" --passphrase-file "$secrets/passphrase" \
+          npx --yes deno@2.9.11 task release --key "$secrets/key" --passphrase-file "$secrets/passphrase" \
             ${MAINTAINER:+--maintainer "$MAINTAINER"} ${URL:+--url "$URL"} ${NPM_NAME:+--npm-name "$NPM_NAME"}
       - uses: actions/upload-artifact@v7
         with:
