@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CliHost, DESK } from "../lab/support/cli_host.ts";
-import { LabCluster } from "../lab/support/lab_cluster.ts";
-import { TestLab } from "../lab/support/test_lab.ts";
+import { CliHost, DESK } from "./support/cli_host.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { TestLab } from "./support/test_lab.ts";
 
 Deno.test("grants and disk quotas hold across hosts", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CliHost } from "../lab/support/cli_host.ts";
-import { PageJobs } from "../lab/support/page_jobs.ts";
-import { button, pageLab, sees } from "../lab/support/page_lab.ts";
+import { CliHost } from "./support/cli_host.ts";
+import { PageJobs } from "./support/page_jobs.ts";
+import { button, pageLab, sees } from "./support/page_lab.ts";
 import { publicKey } from "../support/ssh_keys.ts";
 
 const NAS = "/vms/ds/nas";
@@ -98,11 +98,10 @@ Deno.test("forms have defaults that do their job, and keep what they do not show
     await button(page, "Save changes").click();
     await sees(page, "shop1 was changed");
     const { def } = await lab.vm("shop1");
-    assert.deepEqual({ ...def, disks: def.disks.map(({ path }) => path) }, {
-      ...before,
-      description: "Shop front end\nOwner: web team!",
-      disks: ["/vms/ds/shop1/disk2.qcow2"],
-    });
+    assert.deepEqual(
+      { ...def, disks: def.disks.map(({ path }) => path) },
+      { ...before, description: "Shop front end\nOwner: web team!", disks: ["/vms/ds/shop1/disk2.qcow2"] },
+    );
   });
 
   await t.step("without a trash, disks are only deleted after the VM's name is typed", async () => {

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { until } from "../../scripts/lab/until.ts";
-import type { LabDaemon } from "../lab/support/lab_daemon.ts";
-import { fill, has, isThere, PATH, vmdef } from "../lab/support/pattern_disk.ts";
-import { TestLab } from "../lab/support/test_lab.ts";
-import { Victim } from "../lab/support/victim.ts";
+import type { LabDaemon } from "./support/lab_daemon.ts";
+import { fill, has, isThere, PATH, vmdef } from "./support/pattern_disk.ts";
+import { TestLab } from "./support/test_lab.ts";
+import { Victim } from "./support/victim.ts";
 
 const PATIENCE_MS = 120_000;
 

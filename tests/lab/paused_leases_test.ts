@@ -4,10 +4,10 @@ import { LOCKSPACE } from "../../lib/model/lease.ts";
 import { imageKey } from "../../lib/model/storage/lease_key.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
-import { LabCluster } from "../lab/support/lab_cluster.ts";
-import { untilHeld, untilJoined } from "../lab/support/leased_lab.ts";
-import { Lun } from "../lab/support/lun.ts";
-import { TestLab } from "../lab/support/test_lab.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { untilHeld, untilJoined } from "./support/leased_lab.ts";
+import { Lun } from "./support/lun.ts";
+import { TestLab } from "./support/test_lab.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 
 const PATH = "/dev/mapper/data";

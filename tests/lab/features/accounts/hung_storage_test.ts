@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { enrolledAccount } from "../../../lab/support/accounts.ts";
-import { FuseStorage } from "../../../lab/support/fuse_storage.ts";
-import { LabCluster } from "../../../lab/support/lab_cluster.ts";
-import { TestLab } from "../../../lab/support/test_lab.ts";
+import { enrolledAccount } from "../../support/accounts.ts";
+import { FuseStorage } from "../../support/fuse_storage.ts";
+import { LabCluster } from "../../support/lab_cluster.ts";
+import { TestLab } from "../../support/test_lab.ts";
 
 Deno.test("a login works while /vms hangs, and its code is used up", async () => {
   await using lab = await TestLab.up({ hosts: 1 });

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
-import { CliHost } from "../lab/support/cli_host.ts";
-import { LabCluster } from "../lab/support/lab_cluster.ts";
-import { untilJoined } from "../lab/support/leased_lab.ts";
-import { TestLab } from "../lab/support/test_lab.ts";
+import { CliHost } from "./support/cli_host.ts";
+import { LabCluster } from "./support/lab_cluster.ts";
+import { untilJoined } from "./support/leased_lab.ts";
+import { TestLab } from "./support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 
 Deno.test("under leases an iSCSI disk goes to any host, and to one at a time", async (t) => {
