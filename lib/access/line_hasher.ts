@@ -34,11 +34,11 @@ export class LineHasher implements Disposable {
     const { read, written } = this.#encoder.encodeInto(line, this.#text);
     const isHashed = read === line.length &&
       this.#library?.symbols.gnutls_hash_fast(
-          GNUTLS_DIG_SHA256,
-          this.#text,
-          BigInt(written),
-          this.#digest,
-        ) === 0;
+        GNUTLS_DIG_SHA256,
+        this.#text,
+        BigInt(written),
+        this.#digest,
+      ) === 0;
     return isHashed ? this.#digest.toHex() : hashOf(line);
   }
 

@@ -273,8 +273,10 @@ export async function recoverVms(
       await files.whileAnswering(vms.recover());
       seals?.recovered();
       // Batches send requests, so the API resumes them.
-      await operations.settle((...interrupted) => vms.resumeOperation(...interrupted), ({ op }) =>
-        op !== "VmBatch");
+      await operations.settle(
+        (...interrupted) => vms.resumeOperation(...interrupted),
+        ({ op }) => op !== "VmBatch",
+      );
       // Last, so that the workflows that go on start their guests themselves.
       await vms.primitives.owed.recover("start");
     }));

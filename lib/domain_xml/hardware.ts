@@ -61,7 +61,7 @@ export function writeHardware(domain: XmlNode, devices: XmlNode, def: Vmdef): vo
 function hasGiantPages(domain: XmlElement): boolean {
   return children(descend(domain, "memoryBacking", "hugepages"), "page").some((page) =>
     memoryMiB(element("memory", { unit: attribute(page, "unit") }, attribute(page, "size"))) ===
-      GIANT_PAGE_MIB
+    GIANT_PAGE_MIB
   );
 }
 

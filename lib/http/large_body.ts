@@ -62,16 +62,19 @@ export class LargeBody {
    */
   stream(): ReadableStream<Uint8Array<ArrayBuffer>> {
     let next = 0;
-    return new ReadableStream({
-      pull: (controller) => {
-        this.#takenMs = performance.now();
-        if (next * PIECE_BYTES >= this.length) return controller.close();
-        // An error, not just an early end: some clients do not compare the length.
-        if (this.#bytes === undefined) return controller.error(new VirtxError("timeout", safe(TOO_SLOW)));
-        controller.enqueue(this.#piece(this.#bytes, next++));
-        if (next * PIECE_BYTES >= this.length) this.finish();
+    return new ReadableStream(
+      {
+        pull: (controller) => {
+          this.#takenMs = performance.now();
+          if (next * PIECE_BYTES >= this.length) return controller.close();
+          // An error, not just an early end: some clients do not compare the length.
+          if (this.#bytes === undefined) return controller.error(new VirtxError("timeout", safe(TOO_SLOW)));
+          controller.enqueue(this.#piece(this.#bytes, next++));
+          if (next * PIECE_BYTES >= this.length) this.finish();
+        },
       },
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
   }
 
   /** Returns a copy: a view would keep the whole body in memory for a client that does not read. */

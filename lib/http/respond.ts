@@ -109,14 +109,17 @@ export function headerJson(data: unknown): string {
 export function respondStream(parts: Iterable<string>, type: string): Response {
   const encoder = new TextEncoder();
   const iterator = parts[Symbol.iterator]();
-  const body = new ReadableStream<Uint8Array>({
-    pull(controller) {
-      const { done, value } = iterator.next();
-      if (done) controller.close();
-      else controller.enqueue(encoder.encode(value));
+  const body = new ReadableStream<Uint8Array>(
+    {
+      pull(controller) {
+        const { done, value } = iterator.next();
+        if (done) controller.close();
+        else controller.enqueue(encoder.encode(value));
+      },
+      cancel: () => void iterator.return?.(),
     },
-    cancel: () => void iterator.return?.(),
-  }, { highWaterMark: 0 });
+    { highWaterMark: 0 },
+  );
   return respond(200, body, type);
 }
 

@@ -3,10 +3,10 @@
 import { listed } from "../std/listed.ts";
 import { formatSize } from "./sizes.ts";
 
-const HOLDERS: ReadonlyMap<string, string> = new Map([["group", "SSO group"], [
-  "remote",
-  "each user of remote",
-]]);
+const HOLDERS: ReadonlyMap<string, string> = new Map([
+  ["group", "SSO group"],
+  ["remote", "each user of remote"],
+]);
 const QUOTAS: ReadonlyMap<string, string> = new Map([
   ["vms-quota", "VM"],
   ["vcpus-quota", "vCPU"],

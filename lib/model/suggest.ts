@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 const NEGATION = /^(-*)(?:un|non?|dis|de)-?/;
-const ANTONYMS = [["import", "export"], ["attach", "detach"], ["enable", "disable"], ["in", "out"], [
-  "min",
-  "max",
-]] as const;
+const ANTONYMS = [
+  ["import", "export"],
+  ["attach", "detach"],
+  ["enable", "disable"],
+  ["in", "out"],
+  ["min", "max"],
+] as const;
 
 /**
  * Finds the candidate that a mistyped word probably meant, or undefined if none is close enough. Close means

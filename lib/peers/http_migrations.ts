@@ -80,9 +80,14 @@ export class HttpMigrationPeers implements MigrationPeers {
   }
 
   async copies(host: string, vm: string, step: CopyStep, signal: AbortSignal): Promise<void> {
-    await this.#ask(host, "POST", COPIES_PATH.replace("{uuid}", vm), signal, { step }, {
-      timeoutMs: LONG_WORK_MS,
-    });
+    await this.#ask(
+      host,
+      "POST",
+      COPIES_PATH.replace("{uuid}", vm),
+      signal,
+      { step },
+      { timeoutMs: LONG_WORK_MS },
+    );
   }
 
   async sendChunk(

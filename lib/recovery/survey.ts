@@ -86,9 +86,8 @@ async function unfinishedOf(tree: Tree, host: string): Promise<number> {
   let count = 0;
   for (const name of await tree.directories(`xml/${host}`)) {
     if (name !== ".journal" && name !== ".migrations") continue;
-    count += (await tree.files.names(tree.at(`xml/${host}/${name}`))).filter((file) =>
-      file.endsWith(".json")
-    ).length;
+    count += (await tree.files.names(tree.at(`xml/${host}/${name}`))).filter((file) => file.endsWith(".json"))
+      .length;
   }
   return count;
 }

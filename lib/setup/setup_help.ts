@@ -100,10 +100,10 @@ const HELP: Readonly<
     "Makes virtxd a confined service of systemd on a host that is in no cluster, and starts it. It needs no Serf. " +
     "It lets guests through firewalld, and on Btrfs keeps /vms out of the system's snapshots. " +
     "It can be repeated, and if it fails the host is as before.",
-    [["virtxd install --web", "On a single host."], [
-      "virtxd install",
-      "With the unix socket only, or after an upgrade: --web stays on.",
-    ]],
+    [
+      ["virtxd install --web", "On a single host."],
+      ["virtxd install", "With the unix socket only, or after an upgrade: --web stays on."],
+    ],
   ],
   leave: [
     "virtxd leave",

@@ -168,9 +168,8 @@ function unseenLocks(path: string, witnesses: readonly Witness[]): ReadonlyMap<s
     const missed = one.tried.flatMap(({ token, locked }) => locked ? [] : byToken.get(token) ?? [])
       .filter((other) => isBlind(one) || !isBlind(other));
     if (missed.length === 0) return [];
-    const problem = `it does not see the locks of ${
-      listed(missed.map(({ name }) => name).sort())
-    } in ${path}, ` +
+    const problem =
+      `it does not see the locks of ${listed(missed.map(({ name }) => name).sort())} in ${path}, ` +
       "so QEMU does not notice if both use one disk";
     return [[one.host, { problem, peers: missed.map(({ host }) => host) }]];
   }));

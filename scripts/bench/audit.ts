@@ -29,10 +29,10 @@ const bench: Bench = async ({ skip }) => {
   for (const path of ["/vms", "/audit"]) await api.request("GET", path);
   const rows: BenchRow[] = [];
   for (
-    const [job, query] of [["search", `target=${numberedUuid(7)}&limit=1000`], [
-      "check",
-      "check=true&limit=1",
-    ]]
+    const [job, query] of [
+      ["search", `target=${numberedUuid(7)}&limit=1000`],
+      ["check", "check=true&limit=1"],
+    ]
   ) {
     const cpuBefore = cpuMs(`/proc/${pid}`);
     const memoryBefore = await residentMiB(pid, "RssAnon");

@@ -108,10 +108,10 @@ async function measureCycles(bed: TestBed, what: string): Promise<BenchRow[]> {
 async function measureEvents({ hypervisor, inventory }: TestBed, uuid: string): Promise<BenchRow> {
   const lateMs: number[] = [];
   const callMs: number[] = [];
-  const steps = [[() => hypervisor.suspend(uuid), Runstate.paused], [
-    () => hypervisor.resume(uuid),
-    Runstate.running,
-  ]] as const;
+  const steps = [
+    [() => hypervisor.suspend(uuid), Runstate.paused],
+    [() => hypervisor.resume(uuid), Runstate.running],
+  ] as const;
   for (let n = 0; n < PAUSES; n++) {
     for (const [act, expected] of steps) {
       const began = performance.now();

@@ -36,9 +36,10 @@ async function speed(): Promise<BenchRow[]> {
   const { app, inventory } = apiFixture({ access });
   inventory.putVm(vmInfo({ uuid: VM, host: HERE }));
   const socket = hosts.dir.at("socket");
-  await using listeners = await Listeners.open(app, [{ hostname: "127.0.0.1", port: 0, tls }, {
-    path: socket,
-  }]);
+  await using listeners = await Listeners.open(app, [
+    { hostname: "127.0.0.1", port: 0, tls },
+    { path: socket },
+  ]);
   const expires = Date.now() + 3_600_000;
   const { text: token } = await access.createToken({ name: "bench", role: "viewer", expires, by: "local" });
   const port = Number(new URL(listeners.addresses[0] ?? "").port);

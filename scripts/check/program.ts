@@ -84,16 +84,19 @@ export function loadPrograms(
 }
 
 function compilerOptions(compiler: API, types: Types, isPage: boolean): RawCompilerOptions {
-  const { options, errors } = compiler.parseJsonConfigFileContent({
-    files: [types.deno], // or it would search the directory
-    compilerOptions: {
-      ...DENO_OPTIONS,
-      ...config.compilerOptions,
-      ...isPage && pageConfig.compilerOptions,
-      types: isPage ? [] : ["node"],
-      typeRoots: ["node_modules/@types"],
+  const { options, errors } = compiler.parseJsonConfigFileContent(
+    {
+      files: [types.deno], // or it would search the directory
+      compilerOptions: {
+        ...DENO_OPTIONS,
+        ...config.compilerOptions,
+        ...isPage && pageConfig.compilerOptions,
+        types: isPage ? [] : ["node"],
+        typeRoots: ["node_modules/@types"],
+      },
     },
-  }, { configDirectory: types.directory });
+    { configDirectory: types.directory },
+  );
   if (errors[0] !== undefined) throw new Error(describe(errors[0]));
   return options;
 }

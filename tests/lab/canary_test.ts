@@ -16,8 +16,9 @@ const TIMEOUT_MS = 240_000;
 const STATE = "/var/lib/virtxd";
 
 const DESK = "b1000000-0000-4000-8000-000000000022";
-const desk = (password: string) =>
-  `<domain type='qemu'><name>desk</name><uuid>${DESK}</uuid><memory unit='MiB'>64</memory><vcpu>1</vcpu>
+const desk = (
+  password: string,
+) => `<domain type='qemu'><name>desk</name><uuid>${DESK}</uuid><memory unit='MiB'>64</memory><vcpu>1</vcpu>
   <os><type arch='x86_64' machine='pc'>hvm</type></os><cpu mode='maximum'/>
   <devices><graphics type='vnc' port='-1' autoport='yes' listen='127.0.0.1' passwd='${password}'/></devices></domain>`;
 

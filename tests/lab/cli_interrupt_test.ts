@@ -197,11 +197,14 @@ Deno.test("a guest that does not shut down: what was asked for is told, and how 
   desk.vms.quick = Infinity;
   const late = await desk.sh("virtx vm stop web1 --timeout 10s");
   const said = late.stderr.replaceAll(/^Shutting web1 down: \d+s\n/gm, ""); // progress, every few seconds
-  assert.deepEqual([late.code, said], [
-    75,
-    "virtx: Timed out after 10 s (--timeout): web1 was asked to shut down, and its guest has not done so " +
-    "yet; virtx vm stop web1 --force ends it\n",
-  ]);
+  assert.deepEqual(
+    [late.code, said],
+    [
+      75,
+      "virtx: Timed out after 10 s (--timeout): web1 was asked to shut down, and its guest has not done so " +
+      "yet; virtx vm stop web1 --force ends it\n",
+    ],
+  );
   await using terminal = await desk.terminal();
   await terminal.command("virtx vm stop web1");
   await terminal.shows(/Shutting web1 down +\d+s/);

@@ -35,12 +35,10 @@ Deno.test("an export makes a second VM beside the first, and both run, with noth
     return { mac: def.nets[0].mac, genid: def.genid, disk: def.disks[0].path, size };
   }));
   assert.ok(one && two);
-  assert.deepEqual([one.disk, two.disk, one.size, two.size], [
-    "/vms/ds/db1/disk0.qcow2",
-    "/vms/ds/db2/disk0.qcow2",
-    "16MiB",
-    "16MiB",
-  ]);
+  assert.deepEqual(
+    [one.disk, two.disk, one.size, two.size],
+    ["/vms/ds/db1/disk0.qcow2", "/vms/ds/db2/disk0.qcow2", "16MiB", "16MiB"],
+  );
   for (const key of ["mac", "genid"] as const) {
     assert.match(String(one[key]), /^[0-9a-f:-]{17,36}$/);
     assert.notEqual(one[key], two[key]);

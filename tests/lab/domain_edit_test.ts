@@ -88,10 +88,13 @@ Deno.test("an update changes what its user changed, and nothing that others have
         uuid,
         (def) => ({ ...def, memory: { total: 384, hp: false } }),
       );
-      assert.deepEqual([gone, young], [
-        ["<memory unit='KiB'>131072</memory>", "<currentMemory unit='KiB'>131072</currentMemory>"],
-        ["<memory unit='KiB'>393216</memory>", "<currentMemory unit='KiB'>393216</currentMemory>"],
-      ]);
+      assert.deepEqual(
+        [gone, young],
+        [
+          ["<memory unit='KiB'>131072</memory>", "<currentMemory unit='KiB'>131072</currentMemory>"],
+          ["<memory unit='KiB'>393216</memory>", "<currentMemory unit='KiB'>393216</currentMemory>"],
+        ],
+      );
       assert.match(await host.exec(["virsh", "dominfo", uuid]), /Autostart: +enable/);
     });
 

@@ -109,11 +109,10 @@ Deno.test("records that another member of Serf sends in a host's name do not mut
     // The daemon of that host soon corrects what is said in its name, so only the first moments count.
     for (const runstate of [Runstate.migrating, Runstate.running, Runstate.migrating, Runstate.running]) {
       const stamp = await stampOf(cluster, 2);
-      const payload = encodeVmInfo({ ...claim, runstate, ts: Date.now() }, {
-        ...stamp,
-        seq: stamp.seq + 1,
-        digest,
-      });
+      const payload = encodeVmInfo(
+        { ...claim, runstate, ts: Date.now() },
+        { ...stamp, seq: stamp.seq + 1, digest },
+      );
       assert.ok(payload);
       await gossip(cluster, 2, [{ name: "VI", payload }]);
       await cluster.daemon(1).json("POST", `/vms/${uuid}/runstate/boot`, { cloud_init: seed });

@@ -116,11 +116,10 @@ Deno.test("a VM migrates, asked of any host, and goes on where it is", async (t)
     await assert.rejects(leftover, { kind: "denied" }); // only hosts may ask for that
     await web.begin(to, cold);
     const info = await web.ended();
-    assert.deepEqual([info.state, info.source, info.target], [
-      MigrationState.completed,
-      cluster.uuid(from),
-      cluster.uuid(to),
-    ]);
+    assert.deepEqual(
+      [info.state, info.source, info.target],
+      [MigrationState.completed, cluster.uuid(from), cluster.uuid(to)],
+    );
     await web.restsOn(to, Runstate.poweroff);
     await web.begin(undefined, cold, to);
     await web.ended();
@@ -164,10 +163,11 @@ async function refusesUnknownDisks(t: Deno.TestContext, cluster: LabCluster): Pr
   });
   await cluster.settled(); // host 2 is to know of it
   await host.exec(["rm", "/vms/ds/gone/os.qcow2"]);
-  const cases = [["it is missing", "os.qcow2"], ["it is an external snapshot", "os.snap1"], [
-    "it is on another path",
-    "../../../srv/os.qcow2",
-  ]] as const;
+  const cases = [
+    ["it is missing", "os.qcow2"],
+    ["it is an external snapshot", "os.snap1"],
+    ["it is on another path", "../../../srv/os.qcow2"],
+  ] as const;
   for (const [name, path] of cases) {
     await t.step(name, async () => {
       const redefine =

@@ -135,8 +135,8 @@ Deno.test("the routes of replication, vaults and adoption do not scan the VMs of
   const metrics = await Promise.all(
     sites.hosts.numbers.map(async (n) => (await sites.hosts.daemon(n).fetch("/metrics")).text()),
   );
-  assert.deepEqual([
-    ...faults,
-    ...uncalledRoutes(metrics.join("\n"), needsLab).map((id) => `${id} has no line`),
-  ], []);
+  assert.deepEqual(
+    [...faults, ...uncalledRoutes(metrics.join("\n"), needsLab).map((id) => `${id} has no line`)],
+    [],
+  );
 });

@@ -358,11 +358,12 @@ for (const [at, release] of LATER_RELEASES.entries()) {
 
     await t.step("tokens keep their scope, and a revoked one stays revoked", async () => {
       // The VMs are off, so a pause that is permitted gets 422.
-      const cases = [["admin", "saved", 422], ["blue", "layered", 422], ["blue", "saved", 403], [
-        "revoked",
-        "saved",
-        401,
-      ]];
+      const cases = [
+        ["admin", "saved", 422],
+        ["blue", "layered", 422],
+        ["blue", "saved", 403],
+        ["revoked", "saved", 401],
+      ];
       for (const [token, vm, status] of cases) {
         const url = `https://127.0.0.1:8080/vms/$(virtx vm get ${vm} -o template={uuid})/runstate/pause`;
         const answer = await must(`curl -sSk -X POST --oauth2-bearer $(cat ${token}.token) ${url}`);

@@ -13,8 +13,12 @@ import { signIn } from "../lab/support/browser.ts";
 import { button, pageLab, sees } from "../lab/support/page_lab.ts";
 
 const IMAGES = "/var/lib/libvirt/images", UUID = "b1000000-0000-4000-8000-000000000036";
-const disk = (name: string, format: string, dev: string, bus: string): string =>
-  `<disk type='file'><driver name='qemu' type='${format}'/><source file='${IMAGES}/${name}'/>
+const disk = (
+  name: string,
+  format: string,
+  dev: string,
+  bus: string,
+): string => `<disk type='file'><driver name='qemu' type='${format}'/><source file='${IMAGES}/${name}'/>
   <target dev='${dev}' bus='${bus}'/></disk>`;
 const DEB = `<domain type='qemu'><name>deb</name><uuid>${UUID}</uuid><memory unit='MiB'>64</memory>
   <os><type arch='x86_64' machine='pc'>hvm</type><boot dev='hd'/></os><cpu mode='maximum'/><devices>

@@ -90,10 +90,12 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await ui.submit({ Name: "base", Checksum });
     await does("Add image from URL", { Name: "cloud", URL: `${site}/cloud.raw`, Checksum }, "image-url");
     const kinds = (await api("GET /images")).items.map(({ name, iso }) => [name, !!iso]).sort();
-    assert.deepEqual(kinds, [["Ada-s-tools", true], ["base", false], ["cloud", false], [
-      "tiny-linux",
-      false,
-    ]]);
+    assert.deepEqual(kinds, [
+      ["Ada-s-tools", true],
+      ["base", false],
+      ["cloud", false],
+      ["tiny-linux", false],
+    ]);
     await ui.look("images");
     await ui.press("Delete base");
     assert.ok(await dialog.locator("[type=submit]").isDisabled());
@@ -252,12 +254,10 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await ui.press("Remove inbound rule 2");
     await ui.rows("outbound rule", [{ Protocol: "udp", Ports: "53", To: "address", Address: "10.0.0.0/8" }]);
     const edit = await ui.submit({ "Apply to VMs with these tags": tag });
-    const rules = [{ direction: "in", protocol: "tcp", ports: ["80", "443"] }, {
-      direction: "out",
-      protocol: "udp",
-      ports: ["53"],
-      remote: "10.0.0.0/8",
-    }];
+    const rules = [
+      { direction: "in", protocol: "tcp", ports: ["80", "443"] },
+      { direction: "out", protocol: "udp", ports: ["53"], remote: "10.0.0.0/8" },
+    ];
     const expected = { items: [{ name: "web", rules, tags: [tag] }] };
     assert.deepEqual(await api("GET /firewalls"), expected);
     await sees(page, tag);
@@ -294,10 +294,10 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       assert.deepEqual(await scope(), expected);
 
       for (
-        const [secret, offered] of [[token, ["Upload image or ISO"]], [
-          await lab.tokenOf("eve", "viewer"),
-          ["Explain a connection"],
-        ]] as const
+        const [secret, offered] of [
+          [token, ["Upload image or ISO"]],
+          [await lab.tokenOf("eve", "viewer"), ["Explain a connection"]],
+        ] as const
       ) {
         const other = await lab.visit(1), buttons: string[] = [], paths = new Set(["/ui/more"]);
         await signIn(other, secret);
@@ -419,10 +419,10 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await does("Add secret", { Name: "seed", Type: "document", Document: "#cloud-config\n" });
     await does("Replace san", { User: "other", Password: "battery-staple-1" });
     await ui.look("secrets");
-    assert.partialDeepStrictEqual((await api("GET /secrets")).items, [{
-      name: "san",
-      chap: { user: "other" },
-    }, { name: "seed", cloud_init: true }]);
+    assert.partialDeepStrictEqual((await api("GET /secrets")).items, [
+      { name: "san", chap: { user: "other" } },
+      { name: "seed", cloud_init: true },
+    ]);
     await does("Delete san");
     assert.ok(!names(await api("GET /secrets")).includes("san"));
   });

@@ -98,11 +98,10 @@ Deno.test("an administrator's journeys need neither the manual nor a shell", asy
     await ui.look("journey-snapshots");
     assert.deepEqual(await ui.does("Revert"), ["snapshot", "revert", "app2", "app3", "pre-patch"]);
     await sees(page, "2 VMs were reverted");
-    assert.deepEqual([await holds("app2", 0), await holds("app3", 0), await holds("app4", 7)], [
-      true,
-      true,
-      true,
-    ]);
+    assert.deepEqual(
+      [await holds("app2", 0), await holds("app3", 0), await holds("app4", 7)],
+      [true, true, true],
+    );
     await ui.press("Select all 13");
     const update = await ui.does(
       "Edit",

@@ -53,10 +53,11 @@ Deno.test("a small site adds servers, moves and restores VMs, and orders their s
     await button(page, "Drain").first().waitFor();
     assert.equal(await button(page, "Cordon").count(), 0);
     for (
-      const [path, column] of [["/ui/operations", "Started"], ["/ui/vms", "Memory"], [
-        "/ui/access/audit",
-        "Result",
-      ]] as const
+      const [path, column] of [
+        ["/ui/operations", "Started"],
+        ["/ui/vms", "Memory"],
+        ["/ui/access/audit", "Result"],
+      ] as const
     ) {
       await page.goto(path);
       await page.getByRole("columnheader", { name: column }).waitFor();

@@ -192,8 +192,8 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
       "the second boot",
       async () =>
         (await serial.locator(".xterm-rows").innerText()).match(/guest up[^]*$/)?.[0].includes(
-            "guest ran",
-          ) === false || undefined,
+          "guest ran",
+        ) === false || undefined,
       120_000,
     );
     await page.locator(".thumbnail img").waitFor();

@@ -270,10 +270,13 @@ test("data: copies, linked clones and increments have what the guest wrote and d
     // First objects that only the parent has: a whole one, an end, and a middle.
     const commands = n === 0
       ? ["discard 0 4M", "discard 6M 2M", "discard 9M 1M", "write 4095M 2M"]
-      : Array.from({ length: 8 }, (_, at) =>
-        `${["write -P " + (8 * n + at), "discard", "write -z -u"][Math.floor(3 * random())]} ${
-          512 * Math.floor(40_000 * random())
-        } ${512 << Math.floor(15 * random())}`);
+      : Array.from(
+        { length: 8 },
+        (_, at) =>
+          `${["write -P " + (8 * n + at), "discard", "write -z -u"][Math.floor(3 * random())]} ${
+            512 * Math.floor(40_000 * random())
+          } ${512 << Math.floor(15 * random())}`,
+      );
     for (const command of commands) assert.ok(await guest.does(command), command);
   }
   const parent = `${RBD}/${

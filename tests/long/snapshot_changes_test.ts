@@ -287,11 +287,10 @@ Deno.test("snapshots on Ceph survive a restore, and a move needs the flag that d
   );
   await desk.has("web.disk0", 1);
   for (
-    const [disk, to, byte] of [["web.disk0", "/vms/ds/web/a.qcow2", 3], [
-      "a.qcow2",
-      "rbd://vms/back",
-      4,
-    ]] as const
+    const [disk, to, byte] of [
+      ["web.disk0", "/vms/ds/web/a.qcow2", 3],
+      ["a.qcow2", "rbd://vms/back", 4],
+    ] as const
   ) {
     await virtx("snapshot create web two");
     await desk.write(1, vm, byte);

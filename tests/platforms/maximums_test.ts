@@ -57,11 +57,10 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
   await create("original", "--disk size=8MiB");
   await cli.must("virtx vm template original base");
   for (
-    const [name, flags, files] of [["linked", "--template base --linked", 2], [
-      "plain",
-      "--disk size=8MiB",
-      1,
-    ]] as const
+    const [name, flags, files] of [
+      ["linked", "--template base --linked", 2],
+      ["plain", "--disk size=8MiB", 1],
+    ] as const
   ) {
     await t.step(`all snapshots of a ${name} VM`, async () => {
       const vm = await create(name, `${flags} --start`);
@@ -98,8 +97,9 @@ Deno.test("VMs at the documented maximums start, migrate and are backed up", asy
   await t.step("the limit of a chain is libvirt's own", async () => {
     await cli.must(`set -e; qemu-img create -q -f qcow2 1.qcow2 8M
       for n in $(seq ${STARTABLE_CHAIN_MAX}); do qemu-img create -q -f qcow2 -F qcow2 -b $n.qcow2 $((n + 1)).qcow2; done`);
-    const start = (images: number): string =>
-      `echo "<domain type='qemu'><name>deep</name><memory>65536</memory><os><type>hvm</type></os><devices>
+    const start = (
+      images: number,
+    ): string => `echo "<domain type='qemu'><name>deep</name><memory>65536</memory><os><type>hvm</type></os><devices>
         <disk type='file'><driver type='qcow2'/><source file='$PWD/${images}.qcow2'/><target dev='vda'/></disk>
         </devices></domain>" >deep.xml && virsh create deep.xml && virsh destroy deep`;
     await cli.must(start(STARTABLE_CHAIN_MAX));

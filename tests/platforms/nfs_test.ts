@@ -39,12 +39,10 @@ Deno.test("virtxd's modules on real NFSv4: Debian's kernel as two clients of nfs
 
   await t.step("the kernel tells the lease time and the name of the client", async () => {
     const pool = await a.call("pool", "/vms");
-    assert.deepEqual([pool?.kind, pool?.lease, pool?.client, pool?.flaws], [
-      "nfs",
-      LEASE_S,
-      "host name a",
-      [],
-    ]);
+    assert.deepEqual(
+      [pool?.kind, pool?.lease, pool?.client, pool?.flaws],
+      ["nfs", LEASE_S, "host name a", []],
+    );
     assert.ok(pool?.warnings?.some(({ code }) => code === "long_lease"));
   });
 

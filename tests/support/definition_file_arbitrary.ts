@@ -58,10 +58,12 @@ const anyNet = withOneOf(
 const anySettings = withOneOf(
   someOf({
     cpus: [2, { cores: 2, online: 2 }, { cores: 4, online: 1 }, { model: "qemu64", nodes: 2, sockets: 2 }],
-    memory: [128, { size: "64MiB", max: "1GiB" }, { size: "1GiB", max: "1GiB" }, {
-      size: "64MiB",
-      max: "99MiB",
-    }],
+    memory: [
+      128,
+      { size: "64MiB", max: "1GiB" },
+      { size: "1GiB", max: "1GiB" },
+      { size: "64MiB", max: "99MiB" },
+    ],
     numa: [{ placement: true }, { placement: false }],
     vlan: [0, 10],
     genid: ["", "auto", "0A5E0C7E-5F6B-4B53-9C0B-3E6F1D2A7B11"],
@@ -71,13 +73,17 @@ const anySettings = withOneOf(
     description: ["", "NAME", " Shop <&>\n\tGrüße\n", " "],
     tpm: SWITCH,
     network_boot: ["first", "last", "none"],
-    cloud_init: [{}, { user: "me", ssh_keys: [`${publicKey()} me@desk `], packages: ["vim", "git"] }, {
-      address: "192.0.2.5/24",
-      gateway: "192.0.2.1",
-      extra_addresses: ["2001:db8::5/64"],
-      extra_gateway: "fe80::1",
-      dns: ["192.0.2.53"],
-    }],
+    cloud_init: [
+      {},
+      { user: "me", ssh_keys: [`${publicKey()} me@desk `], packages: ["vim", "git"] },
+      {
+        address: "192.0.2.5/24",
+        gateway: "192.0.2.1",
+        extra_addresses: ["2001:db8::5/64"],
+        extra_gateway: "fe80::1",
+        dns: ["192.0.2.53"],
+      },
+    ],
     cloud_init_secret: ["", "vendor"],
     cpu_pin: [0, "1,0"],
     cpu_shares: [0, 100, 1024],
@@ -90,9 +96,11 @@ const anySettings = withOneOf(
     fs_freeze: SWITCH,
     serial_ports: [1, 3],
     machine: ["", "q35", "pc-q35-7.2"],
-    smbios: [{}, { manufacturer: "m", product: "p", version: "1", serial: "s", sku: "k", family: "f" }, {
-      oem: ["b", "a"],
-    }],
+    smbios: [
+      {},
+      { manufacturer: "m", product: "p", version: "1", serial: "s", sku: "k", family: "f" },
+      { oem: ["b", "a"] },
+    ],
     mappings: [[], ["usb", "gpu"]],
     custom: [{ tier: " app ", empty: "", 1: "one" }, [{ name: "virtx.autostart", value: "no" }]],
   }),

@@ -45,8 +45,13 @@ const onNetwork = (inner: string = VIRTIO, name: string = "default"): string =>
   `<interface type='network'><source network='${name}'/>${inner}</interface>`;
 const onBridge = (name: string, inner: string = ""): string =>
   `<interface type='bridge'><source bridge='${name}'/>${VIRTIO}${inner}</interface>`;
-const cd = (path: string, target: string, bus: string = "sata"): string =>
-  `<disk type='file' device='cdrom'><driver name='qemu' type='raw'/>${path && `<source file='${path}'/>`}
+const cd = (
+  path: string,
+  target: string,
+  bus: string = "sata",
+): string => `<disk type='file' device='cdrom'><driver name='qemu' type='raw'/>${
+  path && `<source file='${path}'/>`
+}
   <target dev='${target}' bus='${bus}'/><readonly/></disk>`;
 const topology = (sockets: number, cores: number, threads: number, dies: number = 1): string =>
   `<topology sockets='${sockets}' dies='${dies}' cores='${cores}' threads='${threads}'/>`;
@@ -219,10 +224,11 @@ export function foreignXml(domain: ForeignDomain, driver: "test" | "qemu"): stri
   const { name, title, memoryKiB = 65_536, vcpus = "<vcpu>1</vcpu>", cpu = named("") } = domain;
   const { settings = "", os = "", devices = "", disks = [VDA], nics = [onNetwork()], format = "qcow2" } =
     domain;
-  const files = diskPathsOf(domain).map((path, at) =>
-    `<disk type='file' device='disk'><driver name='qemu' type='${format}' cache='writeback'/>
-    <source file='${path}'/>${disks[at]}</disk>`
-  );
+  const files = diskPathsOf(domain).map((
+    path,
+    at,
+  ) => `<disk type='file' device='disk'><driver name='qemu' type='${format}' cache='writeback'/>
+    <source file='${path}'/>${disks[at]}</disk>`);
   const start = driver === "test"
     ? `<domain type='test' xmlns:test='http://libvirt.org/schemas/domain/test/1.0'><test:runstate>5</test:runstate>`
     : "<domain type='qemu'>";

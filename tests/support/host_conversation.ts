@@ -35,12 +35,10 @@ const CLUSTER = {
   vector: () => ({
     uuid: HERE,
     digest: DIGEST,
-    origins: [{ uuid: HERE, ...STAMP, count: 1 }, {
-      uuid: numberedUuid(3),
-      ...STAMP,
-      count: 0,
-      doubted: true,
-    }],
+    origins: [
+      { uuid: HERE, ...STAMP, count: 1 },
+      { uuid: numberedUuid(3), ...STAMP, count: 0, doubted: true },
+    ],
   }),
   states: (wants: readonly Want[]) => STATES.filter(({ uuid }) => wants.some((want) => want.uuid === uuid)),
   member: () => undefined,
@@ -56,10 +54,10 @@ const ARRIVALS = {
       host: HERE,
       name: "virt1",
       fits: false,
-      obstacles: [{ code: "cpu", message: "It is another", soft: true as const }, {
-        code: "memory",
-        message: "There is none",
-      }],
+      obstacles: [
+        { code: "cpu", message: "It is another", soft: true as const },
+        { code: "memory", message: "There is none" },
+      ],
       load: 0.25,
     }),
   lookAt: () => Promise.resolve({ presence: "incoming" as const, persistent: true, migrating: true }),
@@ -140,10 +138,10 @@ export async function hostConversation(): Promise<readonly Said[]> {
   const { signal } = new AbortController();
   const peers = new HttpPeers(client);
   await peers.vector(peer, "0".repeat(16), signal);
-  await peers.states(peer, [{ uuid: HERE, since: { epoch: 5, seq: 3 } }, {
-    uuid: numberedUuid(3),
-    since: undefined,
-  }], signal);
+  await peers.states(peer, [
+    { uuid: HERE, since: { epoch: 5, seq: 3 } },
+    { uuid: numberedUuid(3), since: undefined },
+  ], signal);
   const member = { peer, cstate: HostState.active };
   const cluster = { member: () => member, joined: true, catchUp: () => Promise.resolve() };
   const migrations = new HttpMigrationPeers({ cluster, client });

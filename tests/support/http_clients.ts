@@ -39,11 +39,11 @@ const SOAP_BODY = `<Envelope><Body><Response>${body}</Response></Body></Envelope
 function notify(url: string, ca: string): Promise<unknown> {
   const target = { name: "", id: "", created: 0, url, ca, to: [], only: [], except: [] };
   const secret = JSON.stringify({ url, key: "a2V5" });
-  return sendWebhook({ ...target, severity: "critical" }, { notices: [], dropped: 1 }, {
-    sender: "",
-    secret,
-    signal,
-  });
+  return sendWebhook(
+    { ...target, severity: "critical" },
+    { notices: [], dropped: 1 },
+    { sender: "", secret, signal },
+  );
 }
 
 const CLIENTS: Readonly<Record<ClientName, (url: string, at: Trial) => Promise<unknown>>> = {

@@ -102,11 +102,10 @@ class Descriptor {
     const root = both32(this.bytes, 156 + 2);
     assert.equal(both32(this.bytes, 132), 10, "8.4.13: path table size");
     const little = own.getUint32(140, true) * SECTOR;
-    assert.deepEqual([
-      view.getUint8(little),
-      view.getUint32(little + 2, true),
-      view.getUint16(little + 6, true),
-    ], [1, root, 1]);
+    assert.deepEqual(
+      [view.getUint8(little), view.getUint32(little + 2, true), view.getUint16(little + 6, true)],
+      [1, root, 1],
+    );
     const big = own.getUint32(148) * SECTOR;
     assert.deepEqual([view.getUint8(big), view.getUint32(big + 2), view.getUint16(big + 6)], [1, root, 1]);
   }

@@ -166,37 +166,40 @@ export class EventFeed implements Disposable {
     const encoder = new TextEncoder();
     const { promise: ended, resolve: onEnd } = Promise.withResolvers<void>();
     let stream: Stream;
-    return new ReadableStream<Uint8Array>({
-      start: (controller) => {
-        const close = () => {
-          this.#remove(stream);
-          controller.close();
-        };
-        stream = {
-          filter,
-          views,
-          principal,
-          isResyncDue: false,
-          onEnd,
-          client,
-          sent: from ?? last,
-          isReading: false,
-          isHeartbeatDue: false,
-          close,
-        };
-        this.#add(stream);
-        onOpen?.({ follow: (user) => this.#follow(stream, user), ended });
-        controller.enqueue(encoder.encode(start));
+    return new ReadableStream<Uint8Array>(
+      {
+        start: (controller) => {
+          const close = () => {
+            this.#remove(stream);
+            controller.close();
+          };
+          stream = {
+            filter,
+            views,
+            principal,
+            isResyncDue: false,
+            onEnd,
+            client,
+            sent: from ?? last,
+            isReading: false,
+            isHeartbeatDue: false,
+            close,
+          };
+          this.#add(stream);
+          onOpen?.({ follow: (user) => this.#follow(stream, user), ended });
+          controller.enqueue(encoder.encode(start));
+        },
+        pull: async (controller) => {
+          stream.isReading = true;
+          const text = await this.#nextOf(stream);
+          stream.isReading = false;
+          if (text === undefined) stream.close();
+          else if (this.#streams.has(stream)) controller.enqueue(encoder.encode(text));
+        },
+        cancel: () => this.#remove(stream),
       },
-      pull: async (controller) => {
-        stream.isReading = true;
-        const text = await this.#nextOf(stream);
-        stream.isReading = false;
-        if (text === undefined) stream.close();
-        else if (this.#streams.has(stream)) controller.enqueue(encoder.encode(text));
-      },
-      cancel: () => this.#remove(stream),
-    }, { highWaterMark: 0 });
+      { highWaterMark: 0 },
+    );
   }
 
   #viewsFor(principal: Principal | undefined): Stream["views"] {

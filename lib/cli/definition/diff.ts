@@ -41,9 +41,13 @@ export function diffDefinitions(
     ...diffKeys(before, after),
     ...changed("", hardwareWords(before), hardwareWords(after)),
     ...diffPolicy(before, after),
-    ...changed("", { watchdog: before.watchdog ?? "none" }, {
-      watchdog: after.watchdog ?? before.watchdog ?? "none", // an update that names none keeps it
-    }),
+    ...changed(
+      "",
+      { watchdog: before.watchdog ?? "none" },
+      {
+        watchdog: after.watchdog ?? before.watchdog ?? "none", // an update that names none keeps it
+      },
+    ),
     ...diffLists("disk", allDisks(before), allDisks(after), disks),
     ...diffLists("interface", before.nets, after.nets, nets),
     ...diffLists("custom", before.custom, after.custom, CUSTOM),

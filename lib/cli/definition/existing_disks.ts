@@ -63,9 +63,11 @@ export function existingDisks(
     if (path !== undefined) pair(draft, wouldCreate(draft) && !isEdit ? named : undefined);
     else if (id === undefined) pair(draft, named);
     else if (free().some((disk) => disk.id === id)) pair(draft, free().find((disk) => disk.id === id));
-    else {draft.field.refuse(
+    else {
+      draft.field.refuse(
         `has the id ${JSON.stringify(id)}, which matches no disk of the VM, or belongs to another entry`,
-      );}
+      );
+    }
   }
   // A file may ask for another pool, and old moves are not recorded. Both keep the file's name. This
   // only ever leaves a disk where it is, in place of a new and empty one.

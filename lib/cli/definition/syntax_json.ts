@@ -37,28 +37,34 @@ export function parseJson(text: string): unknown {
     if (open.length > MAX_DEPTH) refuse(offset, "is nested too deeply");
     open.push(keys);
   };
-  visitJson(text, {
-    onObjectBegin: (offset) => enter(offset, new Set()),
-    onArrayBegin: (offset) => enter(offset),
-    onObjectEnd: () => open.pop(),
-    onArrayEnd: () => open.pop(),
-    onObjectProperty: (key, offset, length) => {
-      const keys = open.at(-1);
-      if (keys?.has(key)) refuse(offset, `the key ${text.slice(offset, offset + length)} is given twice`);
-      keys?.add(key);
+  visitJson(
+    text,
+    {
+      onObjectBegin: (offset) => enter(offset, new Set()),
+      onArrayBegin: (offset) => enter(offset),
+      onObjectEnd: () => open.pop(),
+      onArrayEnd: () => open.pop(),
+      onObjectProperty: (key, offset, length) => {
+        const keys = open.at(-1);
+        if (keys?.has(key)) {
+          refuse(offset, `the key ${text.slice(offset, offset + length)} is given twice`);
+        }
+        keys?.add(key);
+      },
+      onError: (code, offset, length) => {
+        const error = printParseErrorCode(code);
+        if (error === "CommaExpected") refuse(offset, `expected "," or "${open.at(-1) ? "}" : "]"}"`);
+        if (error === "ValueExpected") {
+          refuse(
+            offset,
+            length === 0 ? "a value is missing at the end" : `expected a value before ${text[offset]}`,
+          );
+        }
+        refuse(offset, MESSAGES[error] ?? "cannot be parsed; text must be in double quotes");
+      },
     },
-    onError: (code, offset, length) => {
-      const error = printParseErrorCode(code);
-      if (error === "CommaExpected") refuse(offset, `expected "," or "${open.at(-1) ? "}" : "]"}"`);
-      if (error === "ValueExpected") {
-        refuse(
-          offset,
-          length === 0 ? "a value is missing at the end" : `expected a value before ${text[offset]}`,
-        );
-      }
-      refuse(offset, MESSAGES[error] ?? "cannot be parsed; text must be in double quotes");
-    },
-  }, { disallowComments: true });
+    { disallowComments: true },
+  );
   // The library's own objects would take the key __proto__ for their prototype.
   return JSON.parse(text);
 }

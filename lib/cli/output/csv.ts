@@ -41,9 +41,11 @@ function* cellsOf(value: unknown, name: string): Generator<readonly [string, str
   else if (Array.isArray(value)) {
     const areWords = value.every((item) => typeof item !== "object" && /^\S+$/.test(String(item)));
     yield [name, inert(areWords ? value.join(" ") : JSON.stringify(value))];
-  } else {for (const [key, field] of Object.entries(value)) {
+  } else {
+    for (const [key, field] of Object.entries(value)) {
       yield* cellsOf(field, name ? `${name}.${key}` : key);
-    }}
+    }
+  }
 }
 
 function inert(text: string): string {

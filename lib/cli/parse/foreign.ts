@@ -129,10 +129,11 @@ export function commandElsewhere(word: string, noun: string): string | undefined
     preset: [["add", "preset create"]],
     config: [["get-contexts current-context view list ls get", "config show"]],
     cluster: [["get show info health", "cluster status"]],
-    ha: [["get show list ls", "ha status"], ["unfreeze resume unpause continue", "ha thaw"], [
-      "pause suspend",
-      "ha freeze",
-    ]],
+    ha: [
+      ["get show list ls", "ha status"],
+      ["unfreeze resume unpause continue", "ha thaw"],
+      ["pause suspend", "ha freeze"],
+    ],
   };
   return tables[noun]?.find(([words]) => words.split(" ").includes(word))?.[1];
 }

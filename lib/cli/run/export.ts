@@ -49,10 +49,12 @@ export async function run(
   } else if (isForPeople(context.options.format)) {
     const out = printer.raw(), text = objects.map((object) => printYaml(object, false)).join("---\n");
     out.write(out.isTerminal ? sanitizeLines(text) : text);
-  } else {printer.collect({
+  } else {
+    printer.collect({
       name: ({ kind, name }) => `${kind}/${name}`,
       record: (object) => object,
-    }, objects);}
+    }, objects);
+  }
   return code;
 }
 

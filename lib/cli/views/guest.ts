@@ -47,10 +47,12 @@ const FILE_SYSTEM_COLUMNS = [
 /** What a guest tells of itself, for people. */
 export async function guestText(guest: GuestInfo, printer: Printer): Promise<string> {
   const { noagent, hostname, os, kernel, users, interfaces, filesystems, source } = guest;
-  const told = [["Host name", hostname], ["System", os], ["Kernel", kernel], [
-    "Logged in",
-    users.join(", "),
-  ]] as const;
+  const told = [
+    ["Host name", hostname],
+    ["System", os],
+    ["Kernel", kernel],
+    ["Logged in", users.join(", ")],
+  ] as const;
   const parts: DetailSection[] = [{
     lines: [
       noagent === undefined ? ["Agent", "answers"] : ["Agent", noagent, "yellow"],

@@ -4,10 +4,11 @@ import type { Lease, LeaseHost } from "../../model/api.gen.ts";
 import type { View } from "../output/printer.ts";
 
 /** The states of leases, by those of their holders. */
-const STATES: ReadonlyMap<string, string> = new Map([["live", "held"], ["dead", "expired"], [
-  "left",
-  "expired",
-]]);
+const STATES: ReadonlyMap<string, string> = new Map([
+  ["live", "held"],
+  ["dead", "expired"],
+  ["left", "expired"],
+]);
 
 /** Leases as `lease list` prints them. */
 export function leaseListView(

@@ -66,9 +66,11 @@ export function withVariablesFile(xml: string, path: string): string {
   if (varstore) varstore.set("path", path);
   else if (source) source.set("file", path);
   else if (nvram) nvram.setText(path);
-  else {os?.insertAfter(
+  else {
+    os?.insertAfter(
       os.child("loader") ?? os.child("firmware") ?? os.child("type"),
       element("nvram", {}, path),
-    );}
+    );
+  }
   return document.print();
 }

@@ -11,9 +11,10 @@ export const HA_CLI: CliFeature = {
     commands: HA_COMMANDS.map(withDryRun),
     before: "operation",
   }],
-  commands: [...FENCING_COMMANDS.map((command) => ({ ...command, before: "host mapping set" })), {
-    ...STORAGE_FENCE_COMMAND,
-    before: "storage wipe",
-  }, { ...SIMULATE_COMMAND, before: "completion" }],
+  commands: [
+    ...FENCING_COMMANDS.map((command) => ({ ...command, before: "host mapping set" })),
+    { ...STORAGE_FENCE_COMMAND, before: "storage wipe" },
+    { ...SIMULATE_COMMAND, before: "completion" },
+  ],
   vmDetails: async (...args) => (await import("./cli/vm_details.ts")).haDetails(...args),
 };

@@ -16,10 +16,10 @@ import { NOTIFY_TARGETS, PROBLEM_MUTES } from "./server/objects.ts";
 import { type NotifyUseCases, openNotifications } from "./server/service.ts";
 
 export const notificationsFeature: ServerFeature<NotifyUseCases> = {
-  objectKinds: [{ id: "NotifyTargetObject", kind: NOTIFY_TARGETS }, {
-    id: "ProblemMuteObject",
-    kind: PROBLEM_MUTES,
-  }],
+  objectKinds: [
+    { id: "NotifyTargetObject", kind: NOTIFY_TARGETS },
+    { id: "ProblemMuteObject", kind: PROBLEM_MUTES },
+  ],
   open: openNotifications,
   addRoutes(api, service) {
     addNotifyOperations(api.endpoints, service, api.signer);

@@ -281,11 +281,11 @@ export function isWellFormed({ disks, snapshots }: SnapshotTree): boolean {
   };
   return Object.entries(disks).every(([disk, { top, parents }]) =>
     [top, ...Object.keys(parents)].every((id) => leadsToRoot(disk, id))
-  ) && snapshots.every(({ layers, volumes = [] }) =>
-    Object.keys(layers).length + volumes.length > 0 && Object.entries(layers).every(([disk, id]) =>
-      leadsToRoot(disk, id)
-    )
-  );
+  ) &&
+    snapshots.every(({ layers, volumes = [] }) =>
+      Object.keys(layers).length + volumes.length > 0 &&
+      Object.entries(layers).every(([disk, id]) => leadsToRoot(disk, id))
+    );
 }
 
 /** The layer stays as a leaf, until its file is removed. */

@@ -189,11 +189,10 @@ export function exportOva(vm: VmRow): void {
     title: `Export ${vm.name}`,
     action: "Export",
     initial: { path: `${IMAGES_ROOT}/${vm.name}.ova`, tpm: false as boolean },
-    fields: () => [{ key: "path", label: "File", isRequired: true }, {
-      key: "tpm",
-      label: "Include the TPM state, unencrypted",
-      isAdvanced: true,
-    }],
+    fields: () => [
+      { key: "path", label: "File", isRequired: true },
+      { key: "tpm", label: "Include the TPM state, unencrypted", isAdvanced: true },
+    ],
     plan: (body) => ({
       call: call("POST /vms/{uuid}/ova", {
         uuid: vm.uuid,

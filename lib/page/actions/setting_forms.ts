@@ -58,10 +58,11 @@ export async function ha(vm: VmRow): Promise<void> {
       {
         key: "class",
         label: "After a failure",
-        options: [["anywhere", "Restart it on any host"], ["home", "Restart it only on its own host"], [
-          "",
-          "Do not restart it",
-        ]],
+        options: [
+          ["anywhere", "Restart it on any host"],
+          ["home", "Restart it only on its own host"],
+          ["", "Do not restart it"],
+        ],
       },
       { ...number, key: "priority", label: "Priority", hint: "Higher wins if capacity is short." },
       {

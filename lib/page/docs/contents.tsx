@@ -100,9 +100,7 @@ export function Contents({ api, place }: { readonly api: OpenApiDocument; readon
         : [...api.tags?.map(({ name }) => name) ?? [], SHAPES].map((group) => (
           <details key={group} open={group === current?.group}>
             <summary>{group}</summary>
-            {links(entries.filter((entry) =>
-              entry.group === group
-            ))}
+            {links(entries.filter((entry) => entry.group === group))}
           </details>
         ))}
     </nav>

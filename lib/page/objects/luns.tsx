@@ -45,11 +45,15 @@ export const ISCSI: Offer = {
         return {
           call: task === "discover"
             ? call("POST /iscsi/discoveries", { body: { portal, host: host || undefined } })
-            : onHosts(host ? [host] : all, 3, (uuid) =>
-              task === "rescan" ? call("POST /hosts/{uuid}/iscsi/rescan", { uuid }) : call(
-                task === "login" ? "POST /hosts/{uuid}/iscsi/login" : "POST /hosts/{uuid}/iscsi/logout",
-                { uuid, body: { portal, target } },
-              )),
+            : onHosts(
+              host ? [host] : all,
+              3,
+              (uuid) =>
+                task === "rescan" ? call("POST /hosts/{uuid}/iscsi/rescan", { uuid }) : call(
+                  task === "login" ? "POST /hosts/{uuid}/iscsi/login" : "POST /hosts/{uuid}/iscsi/logout",
+                  { uuid, body: { portal, target } },
+                ),
+            ),
           words: ["storage", "iscsi", task, ...words],
           effects: [TASKS[task][1]],
           done: task === "discover" ? "" : `The iSCSI ${task} succeeded.`,

@@ -14,8 +14,12 @@ export const OFFER_FILES: Offer = {
       title: "Offer files to scoped users",
       action: "Offer",
       initial: { name: "" },
-      fields:
-        () => [{ key: "name", label: "Path or pattern", isRequired: true, hint: "Such as /vms/ds/*.iso" }],
+      fields: () => [{
+        key: "name",
+        label: "Path or pattern",
+        isRequired: true,
+        hint: "Such as /vms/ds/*.iso",
+      }],
       plan: ({ name }) => ({
         call: call("PUT /defaults/offers/{name}", { name }),
         words: ["storage", "offer", name],

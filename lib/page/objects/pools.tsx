@@ -79,8 +79,11 @@ export function Pools(): JSX.Element {
         id={({ uuid }) => uuid}
         empty="No host reports any storage."
         columns={[
-          ["Path", ({ uuid, name, kind, source }) =>
-            twoLines(kind === "lun" ? name : <a href={`/ui/storage/pools/${uuid}`}>{name}</a>, source)],
+          [
+            "Path",
+            ({ uuid, name, kind, source }) =>
+              twoLines(kind === "lun" ? name : <a href={`/ui/storage/pools/${uuid}`}>{name}</a>, source),
+          ],
           ["Health", (pool) => <PoolHealth pool={pool} />],
           ["Type", ({ kind, guard, assigned }) =>
             twoLines(
@@ -88,12 +91,10 @@ export function Pools(): JSX.Element {
               (kind !== "lun" || guard === "host") && assigned && `Only ${cluster.hostName(assigned)}`,
             )],
           ["Space", (pool) => <PoolSpace pool={pool} />],
-          ["VMs", ({ vms }) =>
-            vms.length],
+          ["VMs", ({ vms }) => vms.length],
         ]}
         actions={[ADD_POOL, ISCSI]}
-        rowActions={(pool) =>
-          pool.kind === "lun" ? lunOffers(pool) : poolOffers(pool)}
+        rowActions={(pool) => pool.kind === "lun" ? lunOffers(pool) : poolOffers(pool)}
       >
         {!!value?.missing.length && <Note tone="warn">No answer from {nameList(value.missing)}.</Note>}
       </List>

@@ -29,10 +29,10 @@ export function Presets(): JSX.Element {
       error={error}
       name={({ name }) => name}
       empty="No presets yet. A preset names a set of options for new VMs."
-      columns={[["Name", ({ name }) => name], [
-        "Options",
-        (preset) => <code>{wordsOf(preset.flags).join(" ")}</code>,
-      ]]}
+      columns={[
+        ["Name", ({ name }) => name],
+        ["Options", (preset) => <code>{wordsOf(preset.flags).join(" ")}</code>],
+      ]}
       actions={[ADD_PRESET]}
       rowActions={({ name }) => [
         {

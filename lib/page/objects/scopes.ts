@@ -17,10 +17,11 @@ type Texts =
   & Record<"vms" | "custom" | "host" | "net" | "firewall" | `max-${keyof VmAmounts}`, string>
   & Record<"private" | "file-restore" | "anyBridge", boolean>;
 
-export const ROLE_OPTIONS = [["viewer", "Viewer: reads"], ["operator", "Operator: manages VMs"], [
-  "admin",
-  "Admin: manages everything",
-]] as const;
+export const ROLE_OPTIONS = [
+  ["viewer", "Viewer: reads"],
+  ["operator", "Operator: manages VMs"],
+  ["admin", "Admin: manages everything"],
+] as const;
 
 export function scopeValues(scope: VmScope = {}): Texts {
   const { name = "", custom, hosts = [], limits = {} } = scope;

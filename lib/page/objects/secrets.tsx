@@ -31,10 +31,8 @@ export function Secrets(): JSX.Element {
             : cloud_init
             ? "cloud-init"
             : "A pool, target or device"],
-        ["VMs", ({ vms }) =>
-          vms.length],
-        ["Changed", (secret) =>
-          twoLines(<Ago time={secret.changed} />, `by ${displayName(secret.by)}`)],
+        ["VMs", ({ vms }) => vms.length],
+        ["Changed", (secret) => twoLines(<Ago time={secret.changed} />, `by ${displayName(secret.by)}`)],
       ]}
       actions={[ADD_SECRET]}
       rowActions={(secret) =>

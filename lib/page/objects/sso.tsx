@@ -45,9 +45,9 @@ export function Sso(): JSX.Element {
         empty="Single sign-on is off. It works with any OpenID Connect provider."
         columns={[
           ["Issuer", ({ issuer, client, claim }) => twoLines(issuer, `Client ${client}, claim ${claim}`)],
-          ...ROLES.map((role): Column<Oidc> => [`${capitalised(role)}s`, ({ roles }) =>
-            roles[role].join(", ") || "None"]
-          ),
+          ...ROLES.map((
+            role,
+          ): Column<Oidc> => [`${capitalised(role)}s`, ({ roles }) => roles[role].join(", ") || "None"]),
         ]}
         actions={value?.length === 0 ? [SET_SSO] : []}
         rowActions={() => [
@@ -67,10 +67,11 @@ export function Sso(): JSX.Element {
           rows={value[0].groups ?? []}
           name={({ name }) => name}
           empty="None. A scoped group limits a team to its own VMs and quotas."
-          columns={[["Name", ({ name }) => name], ["Role", ({ role }) => capitalised(role)], [
-            "Scope",
-            reachWords,
-          ]]}
+          columns={[
+            ["Name", ({ name }) => name],
+            ["Role", ({ role }) => capitalised(role)],
+            ["Scope", reachWords],
+          ]}
           actions={[{ label: "Add scoped group", may: "admin", run: () => editGroup() }]}
           rowActions={(group) => [
             ...quotaOffers({ group: group.name }, group.scope),

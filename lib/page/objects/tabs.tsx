@@ -170,9 +170,7 @@ export function MoreScreen({ siteMap }: WithSiteMap): JSX.Element {
             <span>
               {twoLines(
                 section.title,
-                tabsOf(section, siteMap).map(({ title }) =>
-                  title
-                ).join(" · "),
+                tabsOf(section, siteMap).map(({ title }) => title).join(" · "),
               )}
             </span>
           </a>

@@ -106,9 +106,10 @@ export function withFieldLabels(part: string, message: MessageLike = part): stri
     if (isQuoted(index, found.length)) return found;
     // The field stands for the placeholder too.
     const flag = found.replace(/^pass | [A-Z]+$/g, "");
-    const [, label] = FLAG_LABELS.find(([name, , meaning]) =>
-      name === flag && (meaning === undefined || hasCode(message, meaning))
-    ) ?? [];
+    const [, label] =
+      FLAG_LABELS.find(([name, , meaning]) =>
+        name === flag && (meaning === undefined || hasCode(message, meaning))
+      ) ?? [];
     return label === undefined ? found : `${found.startsWith("pass") ? "use " : ""}“${label}”`;
   });
 }

@@ -84,22 +84,26 @@ export function PoolFiles(
         />
       }
       columns={[
-        ["Name", (file) =>
-          twoLines(nameOf(file), file.kind !== "backup" && file.files > 1 && counted(file.files, "file"))],
-        ["Kind", ({ kind }) =>
-          kind === "orphan" ? <Badge tone="warn" text="Orphan" /> : KIND_WORDS[kind]?.[0] ?? kind],
+        [
+          "Name",
+          (file) =>
+            twoLines(nameOf(file), file.kind !== "backup" && file.files > 1 && counted(file.files, "file")),
+        ],
+        [
+          "Kind",
+          ({ kind }) =>
+            kind === "orphan" ? <Badge tone="warn" text="Orphan" /> : KIND_WORDS[kind]?.[0] ?? kind,
+        ],
         ["Size", (file) => <Size {...file} />],
         ["Used by", (file) => <Users {...file} />],
-        ["Written", ({ modified }) =>
-          modified ? <Ago time={modified} /> : null],
+        ["Written", ({ modified }) => modified ? <Ago time={modified} /> : null],
       ]}
       rowActions={(file) =>
         file.kind === "orphan" ? orphanOffers(pool, file, host) : file.kind === "trash"
           ? [{
             label: "Open",
             may: true,
-            run: () =>
-              go("/ui/storage/trash"),
+            run: () => go("/ui/storage/trash"),
           }]
           : []}
       footer={value && <Pager list={value} offset={offset} setOffset={setOffset} />}

@@ -142,8 +142,10 @@ async function edit(vm: VmRow, listed: Snapshot): Promise<void> {
     title: `Edit snapshot ${name}`,
     action: "Save",
     initial: { name, description },
-    fields:
-      () => [{ key: "name", label: "Name", isRequired: true }, { key: "description", label: "Description" }],
+    fields: () => [
+      { key: "name", label: "Name", isRequired: true },
+      { key: "description", label: "Description" },
+    ],
     plan: (body) => ({
       call: call("PUT /vms/{uuid}/snapshots", { uuid: vm.uuid, query: { name }, body }, etag),
       words: [

@@ -161,10 +161,12 @@ function machine(def: Vmdef): readonly Setting[] {
 function failures(def: Vmdef): readonly Setting[] {
   return [
     flagSetting("watchdog", "If the guest hangs", def.watchdog ?? "none", {
-      options: [["none", "No watchdog"], ["reset", "Reset it"], ["poweroff", "Power it off"], [
-        "pause",
-        "Pause it",
-      ]],
+      options: [
+        ["none", "No watchdog"],
+        ["reset", "Reset it"],
+        ["poweroff", "Power it off"],
+        ["pause", "Pause it"],
+      ],
     }),
     flagSetting("on-io-error", "After an I/O error", def.on_io_error ?? "resume", {
       options: [

@@ -29,15 +29,13 @@ export function RowsField<Row extends object>(props: Props<Row>): JSX.Element {
       {rows.map((row, at) => (
         <div key={at} class="entry" role="group" aria-label={`${capitalised(noun)} ${at + 1}`}>
           <div class="controls">
-            {children(row, (more) =>
-              enter(rows.with(at, { ...row, ...more })))}
+            {children(row, (more) => enter(rows.with(at, { ...row, ...more })))}
           </div>
           <button
             type="button"
             class="quiet"
             aria-label={`Remove ${noun} ${at + 1}`}
-            onClick={() =>
-              enter(rows.toSpliced(at, 1))}
+            onClick={() => enter(rows.toSpliced(at, 1))}
           >
             <Icon name="close" />
           </button>

@@ -200,10 +200,13 @@ export async function isIso(image: Slice): Promise<boolean> {
 }
 
 /** The signatures of a boot sector, XFS, LUKS, LVM and Btrfs, and their offsets. */
-const VOLUMES = [["\x55\xaa", 510], ["XFSB", 0], ["LUKS", 0], ["LABELONE", 512], [
-  "_BHRfS_M",
-  65_600,
-]] as const;
+const VOLUMES = [
+  ["\x55\xaa", 510],
+  ["XFSB", 0],
+  ["LUKS", 0],
+  ["LABELONE", 512],
+  ["_BHRfS_M", 65_600],
+] as const;
 
 async function raw(image: Slice, { isDisk }: Probe): Promise<number> {
   const start = await image.read(0, 130 * SECTOR), text = start.toString("latin1");

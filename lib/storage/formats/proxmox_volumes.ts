@@ -62,10 +62,10 @@ export async function measureChain(
     path = join(dirname(path), isInStorage ? `../${base.vmid}` : "", base.name);
     image = await open(path) ?? refuse(msg`its backing file "${base.name}" does not exist`);
     const isRaw = base.name.endsWith(".raw");
-    const below = isRaw
-      ? rawContent(image)
-      : await onStorage(msg`its backing file "${base.name}"`, () =>
-        probeImage(image, { ...probe, mayHaveBase: true }));
+    const below = isRaw ? rawContent(image) : await onStorage(
+      msg`its backing file "${base.name}"`,
+      () => probeImage(image, { ...probe, mayHaveBase: true }),
+    );
     if (!isRaw && below.format !== "qcow2") refuse(msg`its backing file "${base.name}" is not in qcow2`);
     // No configuration has the size of a base, and one that is cut off would read as zeros.
     if (isRaw) await onStorage(msg`its backing file "${base.name}"`, () => requireWhole(image, "raw"));

@@ -123,11 +123,13 @@ export class DiskRemoval {
     const { vm, oldXml, newXml } = change;
     const left = await endDiskLeases(this.#o, vm, unleased(change).filter((path) => !running.includes(path)));
     if (newXml === undefined) await endUnusedLeases(this.#o, vm, [...leasesIn(oldXml).keys, vmLeaseKey(vm)]);
-    else {await endUnusedLeases(
+    else {
+      await endUnusedLeases(
         this.#o,
         vm,
         volumeLeaseKeys(lost(change).filter((path) => !running.includes(path))),
-      );}
+      );
+    }
     return left;
   }
 }

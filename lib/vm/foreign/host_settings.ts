@@ -58,9 +58,11 @@ export async function withHostSettings(
   if (cpuLimitMHz !== undefined) {
     const cpu_quota = cpuQuota(Math.min(cpuLimitMHz / mhz, vcpus(def.cpudef)));
     if (mhz > 0 && cpu_quota !== undefined) def = { ...def, cpu_quota };
-    else {dropped.push(
+    else {
+      dropped.push(
         `CPU limit of ${cpuLimitMHz} MHz, since this host's clock is unknown`,
-      );}
+      );
+    }
   }
   return { def, dropped };
 }

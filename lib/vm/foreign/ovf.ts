@@ -125,10 +125,10 @@ export function readOvf(xml: string, choice: OvaChoice = {}): ForeignVm {
     hasVariables: all(envelope, "File").some((file) => valueOf(file, "href") === EXPORTED_VARIABLES),
   };
   // VMware also writes the weights that stand for normal shares.
-  const defaultWeights = [[cpu, 1_000 * Number(text(cpu, "VirtualQuantity"))], [
-    memory,
-    10 * vm.def.memory.total,
-  ]] as const;
+  const defaultWeights = [
+    [cpu, 1_000 * Number(text(cpu, "VirtualQuantity"))],
+    [memory, 10 * vm.def.memory.total],
+  ] as const;
   for (const [item, weight] of defaultWeights) {
     if (Number(all(item, "Weight")[0]?.text) === weight) text(item, "Weight");
   }

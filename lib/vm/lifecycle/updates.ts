@@ -75,9 +75,10 @@ export class Updates {
       const steps = requireSteps(plan);
 
       if (steps.wipes) await this.#o.wipes.wipe(steps.wipes, control);
-      const outcome = await (steps.replacesFirmware
-        ? this.#changeWithFirmware(steps, control)
-        : this.#change(steps, control));
+      const outcome =
+        await (steps.replacesFirmware
+          ? this.#changeWithFirmware(steps, control)
+          : this.#change(steps, control));
       reportPlan(plan, control, steps.deviations);
       log.info("VM updated", { vm: uuid, name: request.vmdef.name, ms: clock() - started });
 

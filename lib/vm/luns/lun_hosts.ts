@@ -91,10 +91,8 @@ export class LunHosts {
     const { host, hostName } = this.#o;
     const luns = await this.#lunsOf(vm);
     const others = luns.filter(({ path, record }) => differences.has(path) && record.host !== host)
-      .map(({ path, name }) =>
-        msg`${differences.get(path)}; to accept the current one, run
-          [virtx storage assign ${name} ${hostName(host)}]`
-      );
+      .map(({ path, name }) => msg`${differences.get(path)}; to accept the current one, run
+          [virtx storage assign ${name} ${hostName(host)}]`);
     requireNone(others, what);
     if (from !== host) requireNone(this.#objections(await this.#unleased(vm, luns, true), from, host), what);
   }
@@ -114,10 +112,10 @@ export class LunHosts {
 
   #objections(luns: readonly Lun[], from: string, to: string): readonly MessageLike[] {
     const { hostName } = this.#o;
-    return luns.filter(({ record }) => (record.host ?? from) !== to).map(({ path, name, record }) =>
-      msg`no lease guards disk "${path}", so it belongs to host ${hostName(record.host ?? from)} alone;
-        an administrator can change that: [virtx storage assign ${name} ${hostName(to)}]`
-    );
+    return luns.filter(({ record }) => (record.host ?? from) !== to).map((
+      { path, name, record },
+    ) => msg`no lease guards disk "${path}", so it belongs to host ${hostName(record.host ?? from)} alone;
+        an administrator can change that: [virtx storage assign ${name} ${hostName(to)}]`);
   }
 
   /** A guest that runs has the leases of its definition. Others get theirs when they start. */

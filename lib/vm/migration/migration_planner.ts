@@ -150,10 +150,10 @@ export class MigrationPlanner {
       ),
       soft: true,
     }));
-    const objections = await this.#o.lunHosts.objections({ uuid: check.vm, xml: definition }, {
-      from: monitor.uuid,
-      mayRun: check.live,
-    });
+    const objections = await this.#o.lunHosts.objections(
+      { uuid: check.vm, xml: definition },
+      { from: monitor.uuid, mayRun: check.live },
+    );
     const kept = ({ host }: MigrationVerdict) =>
       inventory.host(host) && host !== monitor.uuid
         ? objections(host).map((why) => against("disk_host", why))

@@ -186,10 +186,8 @@ export async function describeForTarget(
         `data of disk "${path}" that is still being copied from a local pool; let that finish first`
       ),
       ...Object.keys(retainedIn(definition)).filter((path) => !copiesDisks && storage.pools.isLocal(path))
-        .map((path) =>
-          msg`snapshots of disk "${path}" in a local pool; delete them first, or migrate it with
-            [virtx vm migrate --copy-disks]`
-        ),
+        .map((path) => msg`snapshots of disk "${path}" in a local pool; delete them first, or migrate it with
+            [virtx vm migrate --copy-disks]`),
       ...live
         ? await unsharedForLibvirt(
           storage,

@@ -77,13 +77,16 @@ export class LiveClones implements LiveCloning {
         disk: { ...one.disk, ...await sourceOf(one.disk.source ?? "") },
       })));
       const complete: ChangePlan["complete"] = () => check().then(() => plan.complete?.());
-      await this.o.changes.apply({ ...plan, provision, complete }, {
-        signal,
-        begun: () => control?.begun(),
-        follow: (source) => control?.follow(source),
-        warn: (text) => control?.warn(text),
-        stoppedEarly: () => control?.stoppedEarly(),
-      });
+      await this.o.changes.apply(
+        { ...plan, provision, complete },
+        {
+          signal,
+          begun: () => control?.begun(),
+          follow: (source) => control?.follow(source),
+          warn: (text) => control?.warn(text),
+          stoppedEarly: () => control?.stoppedEarly(),
+        },
+      );
     });
   }
 

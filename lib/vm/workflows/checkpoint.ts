@@ -47,10 +47,10 @@ export function beginningOf<Result>(
   else if (stop) steps.push({ kind: "stop", options: stop });
   if (change) steps.push({ kind: "change" });
   if (restart) {
-    steps.push({ kind: "stop", options: restart, ifPending: true }, {
-      ...PLAIN_START,
-      says: "it was restarted for that",
-    });
+    steps.push(
+      { kind: "stop", options: restart, ifPending: true },
+      { ...PLAIN_START, says: "it was restarted for that" },
+    );
   } else if (start) steps.push({ kind: "start", options: start });
   else if ((stop || suspends) && change) steps.push({ kind: "leave" });
   return { format: 1, verb, by, isMove: change?.places === "elsewhere", steps };

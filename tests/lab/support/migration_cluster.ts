@@ -21,12 +21,10 @@ export class Traveller {
   static async create(cluster: LabCluster, name: string, vmdef: Partial<Vmdef> = {}): Promise<Traveller> {
     const image = `/vms/ds/${name}.qcow2`;
     await installGuestImage(cluster.host(1), image);
-    const nets: Vmdef["nets"] = [{ name: "br0", nettype: 1, model: 0, mac: "" }, {
-      name: "default",
-      nettype: 0,
-      model: 0,
-      mac: "",
-    }];
+    const nets: Vmdef["nets"] = [
+      { name: "br0", nettype: 1, model: 0, mac: "" },
+      { name: "default", nettype: 0, model: 0, mac: "" },
+    ];
     const def = { ...SMALL_VMDEF, name, osdisk: disk(image, { man: 1 }), nets, ...vmdef };
     return await Traveller.#define(cluster, def);
   }

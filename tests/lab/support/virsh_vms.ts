@@ -13,8 +13,7 @@ export async function checkVirshVms(cluster: LabCluster): Promise<void> {
       async () => pattern.test(await desk.must("virtx vm list")) || undefined,
       60_000,
     );
-  const xml = (name: string) =>
-    `<domain type='qemu'><name>${name}</name><memory unit='MiB'>64</memory>
+  const xml = (name: string) => `<domain type='qemu'><name>${name}</name><memory unit='MiB'>64</memory>
     <metadata><o:note xmlns:o='urn:other'><![CDATA[<!DOCTYPE html>]]></o:note></metadata>
     <os><type arch='x86_64' machine='pc'>hvm</type></os><cpu mode='maximum'/>
     <devices><disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>

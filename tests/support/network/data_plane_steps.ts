@@ -20,11 +20,14 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     { name: "web", rules: ["tcp:80,70-90", "icmp@10.77.0.2"].map((text) => parseRule("in", text)) },
     { name: "drop", rules: [parseRule("out", "tcp:22@10.77.0.0/24")] },
   ];
-  const guests = [[1, lan, 2], [2, lan, 3], [2, lan, 4], [1, far, 5], [1, office, 6], [
-    2,
-    office,
-    7,
-  ]] as const;
+  const guests = [
+    [1, lan, 2],
+    [2, lan, 3],
+    [2, lan, 4],
+    [1, far, 5],
+    [1, office, 6],
+    [2, office, 7],
+  ] as const;
   const apply = async (changed: readonly Port[] = [], more: Partial<Plan> = {}): Promise<void> => {
     const ports = guests.map(([, on, index]) =>
       changed.find((one) => one.index === index) ?? port(on, index)

@@ -129,8 +129,8 @@ export class WiredHosts {
     const { mac } = port(network, index), guest = `g${index}`, subnets = subnetsOf(network);
     await this.sh(`ip netns add ${guest}
       ip -n h${n} link add ${tapOf(network.name, mac)} up mtu ${network.mtu} master ${
-      bridgeOf(network.name)
-    } \\
+        bridgeOf(network.name)
+      } \\
         type veth peer name eth0 address ${mac} mtu ${network.mtu} netns ${guest}`);
     await this.in(
       guest,

@@ -83,9 +83,8 @@ export class EffectObserver {
     if (unknown.length === 0) return;
     const listed = await this.#desk.must("virtx vm list -o 'template={uuid} {name}'");
     for (const domain of unknown) {
-      const name = listed.split("\n").find((line) =>
-        line.startsWith(`${domain} `)
-      )?.slice(domain.length + 1) ?? domain;
+      const name =
+        listed.split("\n").find((line) => line.startsWith(`${domain} `))?.slice(domain.length + 1) ?? domain;
       const count = [...this.#names.values()].filter((other) => other.split(" #")[0] === name).length;
       this.#names.set(domain, count === 0 ? name : `${name} #${count + 1}`);
     }

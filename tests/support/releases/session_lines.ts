@@ -329,7 +329,9 @@ ${ADA} session list -o json
 ${ADA} session list
 ${ADA} session end all -o json
 ${
-  logIn(recoveryCode(1))
+  logIn(
+    recoveryCode(1),
+  )
 } -q && printf '${PASSWORD}\\nanother-password\\n' | ${ADA} user password --passcode ${
   recoveryCode(2)
 } -o json

@@ -108,7 +108,10 @@ ${CREATE} folded && virtx backup job create packed --vm folded --compress --full
 for n in 0 1 2; do put folded $n 2$n && virtx vm start folded && virtx vm backup folded --compress && virtx vm kill folded --yes || exit; done
 virtx backup delete folded $(ls /vms/ds/.virtxd/backups/$(virtx vm get folded -o template={uuid}) | head -1) --fold --yes
 ${
-  CREATE.replace("=1MiB", "=24MiB")
+  CREATE.replace(
+    "=1MiB",
+    "=24MiB",
+  )
 } large && qemu-io -c 'write -P 15 0 24M' $(disk large) && virtx vm backup large --compress
 virtx backup restore large --live --name streamed --bandwidth 1MiB && virtx vm kill streamed --yes
 virtx vm delete streamed --storage --yes && ls /vms/ds/.virtxd/streams/*
@@ -146,7 +149,10 @@ ${CREATE} discarded && put discarded 0 34 && virtx vm replicate discarded --to a
 } ${AT_B}
 put discarded 0 35 && virtx replica sync discarded && virtx replica delete discarded --yes ${AT_B}
 ${
-  CREATE.replace("=1MiB", "=2MiB")
+  CREATE.replace(
+    "=1MiB",
+    "=2MiB",
+  )
 } books && qemu-io -c 'write -P 36 0 2M' $(disk books) && virtx vm backup books ${AT_B}
 put books 1 37 && ${CREATE} vanished && ${CREATE} retired && virtx vm backup books vanished retired ${AT_B}
 virtx vault invite cellar > ${HANDED_OVER} ${AT_B}

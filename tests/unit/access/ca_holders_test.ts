@@ -45,11 +45,10 @@ Deno.test("a dead holder is replaced once it is removed, and deletes its key if 
   await using all = await CaHosts.shared(4);
   const [dead, two] = [all.host(1), all.host(2)];
   dead.isUp = false;
-  assert.deepEqual([two.signers.leads, all.host(3).signers.leads, all.host(4).signers.any()], [
-    true,
-    false,
-    two.uuid,
-  ]);
+  assert.deepEqual(
+    [two.signers.leads, all.host(3).signers.leads, all.host(4).signers.any()],
+    [true, false, two.uuid],
+  );
   await two.holders.fill();
   assert.equal(two.ca.state?.holders.length, 3);
   await two.access.revokeHost(dead.uuid);

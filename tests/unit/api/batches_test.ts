@@ -62,9 +62,12 @@ Deno.test("a cancelled batch finishes the VM in progress, and begins no other", 
   const { call, vms, operations, items, running } = await site("a", "b");
   const gate = Promise.withResolvers<void>();
   vms.gate = gate.promise;
-  const accepted = await call("POST", "/batches", { route: START, items, parallel: 1 }, {
-    prefer: "respond-async",
-  });
+  const accepted = await call(
+    "POST",
+    "/batches",
+    { route: START, items, parallel: 1 },
+    { prefer: "respond-async" },
+  );
   const { id } = await accepted.json();
   await until("the first start", () => operations.list({ vm: items[0]?.uuid, limit: 1 })[0], 30_000, 10);
   const cancelling = operations.cancel(id);

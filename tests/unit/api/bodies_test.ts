@@ -36,11 +36,14 @@ function request(body: ReadableStream<Uint8Array>): Request {
  */
 function standing(bytes: number, cancelled?: () => void) {
   const { promise: taken, resolve } = Promise.withResolvers<void>();
-  const body = new ReadableStream<Uint8Array>({
-    start: (controller) => controller.enqueue(new Uint8Array(bytes).fill(0x20)),
-    pull: () => resolve(),
-    ...(cancelled && { cancel: cancelled }),
-  }, { highWaterMark: 0 });
+  const body = new ReadableStream<Uint8Array>(
+    {
+      start: (controller) => controller.enqueue(new Uint8Array(bytes).fill(0x20)),
+      pull: () => resolve(),
+      ...(cancelled && { cancel: cancelled }),
+    },
+    { highWaterMark: 0 },
+  );
   return { body, taken };
 }
 

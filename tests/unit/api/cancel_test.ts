@@ -40,11 +40,10 @@ Deno.test("a creation that is under way is cancelled: that is told to who asks f
   const response = await fixture.call("DELETE", `/operations/${operationOf(begun)}`, null);
   assert.equal(response.status, 200);
   const cancelled = await response.json();
-  assert.deepEqual([cancelled.id, cancelled.state, cancelled.error.status], [
-    operationOf(begun),
-    "cancelled",
-    409,
-  ]);
+  assert.deepEqual(
+    [cancelled.id, cancelled.state, cancelled.error.status],
+    [operationOf(begun), "cancelled", 409],
+  );
   assert.ok(cancelled.ended > 0);
   const listed = await (await fixture.call("GET", "/operations?state=cancelled")).json();
   assert.deepEqual(listed.items, [cancelled]);

@@ -56,11 +56,10 @@ Deno.test("hosts and operations report outcomes, in the API and the CLI", async 
       const listed = (await blue.does("GET /operations")).items.find(({ op }: { op: string }) =>
         op === "VmBatch"
       );
-      assert.deepEqual([listed.objects, listed.objectcount, listed.route], [
-        [{ kind: "vm", name: "azure", uuid: own }],
-        2,
-        batch.route,
-      ]);
+      assert.deepEqual(
+        [listed.objects, listed.objectcount, listed.route],
+        [[{ kind: "vm", name: "azure", uuid: own }], 2, batch.route],
+      );
       assert.match((await virtx(`operation get ${listed.id}`)).stdout, /^Objects +azure and 1 more$/m);
     },
   );

@@ -110,10 +110,10 @@ Deno.test("answers with text in them are not kept and not guessed at", async () 
     assert.equal(headers.get("cache-control"), "no-store");
   }
   const { headers } = await call("GET", "/vms");
-  assert.deepEqual([headers.get("cache-control"), headers.get("x-content-type-options")], [
-    "no-cache",
-    "nosniff",
-  ]);
+  assert.deepEqual(
+    [headers.get("cache-control"), headers.get("x-content-type-options")],
+    ["no-cache", "nosniff"],
+  );
 });
 
 Deno.test("an unknown path answers 404, a known one with another method 405 and what it allows", async () => {
@@ -124,11 +124,10 @@ Deno.test("an unknown path answers 404, a known one with another method 405 and 
     const response = await call("GET", path);
     assert.equal(response.status, 404, path);
     const { type, code, detail } = await response.json();
-    assert.deepEqual([type, code, /\/docs lists all paths/.test(detail)], [
-      "urn:virtx:problem:no_such_path",
-      "no_such_path",
-      true,
-    ]);
+    assert.deepEqual(
+      [type, code, /\/docs lists all paths/.test(detail)],
+      ["urn:virtx:problem:no_such_path", "no_such_path", true],
+    );
   }
   const root = await call("GET", "/");
   assert.deepEqual([root.status, root.headers.get("location")], [302, "ui/"]);

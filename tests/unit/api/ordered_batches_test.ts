@@ -17,10 +17,10 @@ import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 async function site(delayS: number, options: Partial<ApiOptions> = {}) {
   const api = apiFixture(options);
   const create = (name: string, order: number): Promise<string> => {
-    const custom = [{ name: START_FIELDS.order, value: `${order}` }, {
-      name: START_FIELDS.delay,
-      value: `${delayS}`,
-    }];
+    const custom = [
+      { name: START_FIELDS.order, value: `${order}` },
+      { name: START_FIELDS.delay, value: `${delayS}` },
+    ];
     return api.vms.create({ vmdef: { ...SMALL_VMDEF, name, custom }, host: "" });
   };
   const app = await create("app", 2);

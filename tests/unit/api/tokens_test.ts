@@ -76,10 +76,11 @@ Deno.test("any host makes and revokes tokens through the one that has the cluste
 Deno.test("a cluster that is not secured has no tokens, and says how it is secured", async () => {
   const { call } = apiFixture();
   for (
-    const [method, path, body] of [["GET", "/tokens"], ["POST", "/tokens", request()], [
-      "DELETE",
-      "/tokens/ci",
-    ]] as const
+    const [method, path, body] of [
+      ["GET", "/tokens"],
+      ["POST", "/tokens", request()],
+      ["DELETE", "/tokens/ci"],
+    ] as const
   ) {
     const answer = await call(method, path, body);
     assert.equal(answer.status, 501);

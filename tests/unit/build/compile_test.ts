@@ -36,11 +36,10 @@ Deno.test("deno compile bakes in our flags, no code cache, and nothing of the bu
   assert.ok(permissions.allow_run.includes("/proc/self/exe"));
   assert.deepEqual(baked.v8_flags.slice(-4), valuesOf("--v8-flags"));
   assert.deepEqual(baked.unstable_config.features, ["net"]);
-  assert.deepEqual([baked.ca_stores, baked.ca_data, baked.unsafely_ignore_certificate_errors], [
-    null,
-    null,
-    null,
-  ]);
+  assert.deepEqual(
+    [baked.ca_stores, baked.ca_data, baked.unsafely_ignore_certificate_errors],
+    [null, null, null],
+  );
   assert.deepEqual([baked.otel_config.tracing_enabled, baked.otel_config.metrics_enabled], [false, false]);
   assert.ok(bytes.includes("an embedded page", at));
 

@@ -132,9 +132,9 @@ Deno.test("a user who leaves before the server has answered is told that the cha
     client.kill("SIGINT");
     const { code, stderr } = await client.output();
     left.resolve();
-    assert.deepEqual([code, new TextDecoder().decode(stderr)], [
-      130,
-      `${title}: the server has not answered yet, so it may or may not be carried out.\n`,
-    ]);
+    assert.deepEqual(
+      [code, new TextDecoder().decode(stderr)],
+      [130, `${title}: the server has not answered yet, so it may or may not be carried out.\n`],
+    );
   }
 });

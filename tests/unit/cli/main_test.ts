@@ -199,10 +199,10 @@ Deno.test("a host that nobody knows is a dash for people, and null for programs"
 Deno.test("several VMs are changed at once, with a line for each result and a code that tells", async () => {
   await using api = await connected("web1", "web2", "web3");
   const all = await api.virtx("vm start --selector name=web");
-  assert.deepEqual([all.code, all.stdout.split("\n").sort().join("\n")], [
-    0,
-    "\nweb1: started\nweb2: started\nweb3: started",
-  ]);
+  assert.deepEqual(
+    [all.code, all.stdout.split("\n").sort().join("\n")],
+    [0, "\nweb1: started\nweb2: started\nweb3: started"],
+  );
   await api.vms.pause(api.uuids[1] ?? "");
   const some = await api.virtx("vm pause web1 web2 web1");
   assert.deepEqual([some.code, some.stdout], [1, "web1: paused\n"]);
@@ -338,10 +338,10 @@ Deno.test("a VM is made of flags or of a file, changed, printed and deleted", as
   );
   api.vms.flaw = undefined;
   const unasked = await api.virtx("vm delete web9");
-  assert.deepEqual([unasked.code, unasked.stderr], [
-    64,
-    "virtx: Delete web9? Not a terminal; pass --yes to confirm\n",
-  ]);
+  assert.deepEqual(
+    [unasked.code, unasked.stderr],
+    [64, "virtx: Delete web9? Not a terminal; pass --yes to confirm\n"],
+  );
   api.vms.outcome = { warning: 'the disk "/vms/ds/x.qcow2" is in use' };
   const deleted = await api.virtx("vm delete web9 --yes");
   assert.equal(deleted.stdout, 'web9: deleted; the disk "/vms/ds/x.qcow2" is in use\n');
@@ -357,10 +357,10 @@ Deno.test("an exported definition under another name makes a VM like it, with no
   const { stdout: exported } = await api.virtx("vm export db1");
   assert.match(exported, /52:54:00:00:00:01/);
   const cloned = await api.virtx("vm create -f - --name db2", { stdin: exported });
-  assert.deepEqual([cloned.code, cloned.stderr], [
-    0,
-    "db2 is based on db1, with empty disks, MAC addresses and a generation id of its own.\n",
-  ]);
+  assert.deepEqual(
+    [cloned.code, cloned.stderr],
+    [0, "db2 is based on db1, with empty disks, MAC addresses and a generation id of its own.\n"],
+  );
   const [{ def: one }, { def: two }] = await Promise.all(
     ["db1", "db2"].map(async (name) => JSON.parse((await api.virtx(`vm get ${name} -o json`)).stdout)),
   );
@@ -482,10 +482,10 @@ Deno.test("an editor changes a definition; what it leaves is checked, and nothin
   assert.equal(bad.code, 64);
   assert.match(bad.stderr, /memry.*did you mean/);
   const left = await edit("left", "exit 3");
-  assert.deepEqual([left.code, left.stderr], [
-    1,
-    "virtx: The editor exited with code 3; nothing has changed\n",
-  ]);
+  assert.deepEqual(
+    [left.code, left.stderr],
+    [1, "virtx: The editor exited with code 3; nothing has changed\n"],
+  );
   const names = (await Array.fromAsync(Deno.readDir(api.home.path))).map(({ name }) => name);
   assert.deepEqual(names.filter((name) => name.startsWith("virtx-")), []);
 });
@@ -677,8 +677,8 @@ Deno.test("the versions of the protocol and of all formats can be had as data", 
 
 Deno.test("virtxd is the client, too, for what is no flag of the daemon", async () => {
   const { code, stderr } = await run([...VIRTXD, "vm", "lst"]);
-  assert.deepEqual([code, stderr.split("\n")[0]], [
-    64,
-    'virtxd: there is no vm command "lst" (did you mean "vm list"?)',
-  ]);
+  assert.deepEqual(
+    [code, stderr.split("\n")[0]],
+    [64, 'virtxd: there is no vm command "lst" (did you mean "vm list"?)'],
+  );
 });

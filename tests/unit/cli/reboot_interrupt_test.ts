@@ -14,11 +14,10 @@ Deno.test("no further host is rebooted once cluster reboot is interrupted", asyn
   const reboot = {
     ...{ id: crypto.randomUUID(), state: "running", problem: "", coordinator: host, by: "local" },
     ...{ started: 1, ended: 0, expires: 2, options: DEFAULT_DRAIN, endmaintenance: false },
-    hosts: [{ host, name: "one", state: "draining" }, {
-      host: crypto.randomUUID(),
-      name: "two",
-      state: "waiting",
-    }],
+    hosts: [
+      { host, name: "one", state: "draining" },
+      { host: crypto.randomUUID(), name: "two", state: "waiting" },
+    ],
   };
   const listeners = new Map<string, () => void>();
   using _signals = replaced(

@@ -60,12 +60,10 @@ async function failure(promise: Promise<unknown>): Promise<VirtxError> {
 Deno.test("a host of the prototype is asked as it wants it, and its lists are read", async () => {
   await using host = prototype(LISTS);
   const [vm] = await host.cluster.vms();
-  assert.deepEqual([vm?.name, vm?.host, vm?.runstate, vm?.cstate], [
-    "web1",
-    HOST,
-    Runstate.running,
-    HostState.active,
-  ]);
+  assert.deepEqual(
+    [vm?.name, vm?.host, vm?.runstate, vm?.cstate],
+    ["web1", HOST, Runstate.running, HostState.active],
+  );
   assert.deepEqual(await host.cluster.hosts(), []);
   assert.deepEqual(host.asked, [["GET /vms", { filter: {} }], ["GET /hosts", { filter: {} }]]);
 });

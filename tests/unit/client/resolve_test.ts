@@ -69,10 +69,10 @@ Deno.test("where several have a name, host/name and its beginnings name one, and
 });
 
 Deno.test("a name that fits none is not found; too few digits are no beginning of a UUID", async () => {
-  assert.deepEqual([(await failure("x")).kind, (await failure("x")).message], [
-    "not_found",
-    'There is no VM "x"',
-  ]);
+  assert.deepEqual(
+    [(await failure("x")).kind, (await failure("x")).message],
+    ["not_found", 'There is no VM "x"'],
+  );
   assert.equal((await failure("4f0")).kind, "not_found");
 });
 

@@ -33,11 +33,10 @@ Deno.test("a host that was removed does not get what is for the one with the aut
   assert.deepEqual(signers(), [removed, HOST]);
   held.meet((await securedHost({ authority, host: removed, now })).credentials);
   held.revoke(new Map([[removed, now + 1_000]]));
-  assert.deepEqual([signers(), cluster.member(removed), cluster.member(HOST)], [
-    [HOST],
-    undefined,
-    members[1],
-  ]);
+  assert.deepEqual(
+    [signers(), cluster.member(removed), cluster.member(HOST)],
+    [[HOST], undefined, members[1]],
+  );
   held.meet((await securedHost({ authority, host: removed, now: now + 5_000 })).credentials);
   assert.deepEqual(signers(), [removed, HOST]);
 });

@@ -43,11 +43,11 @@ Deno.test("systemd hears that it is ready when it serves, that its event loop ru
   await using root = await daemonStorage();
   const path = root.at("notify");
   using systemd = new Notified(path);
-  await using daemon = DaemonProcess.spawn(root, [], [
-    "env",
-    `NOTIFY_SOCKET=${path}`,
-    "WATCHDOG_USEC=400000",
-  ]);
+  await using daemon = DaemonProcess.spawn(
+    root,
+    [],
+    ["env", `NOTIFY_SOCKET=${path}`, "WATCHDOG_USEC=400000"],
+  );
   await systemd.hears("STATUS=Starting");
   await systemd.hears("READY=1");
   const address = await daemon.ready();

@@ -70,9 +70,13 @@ Deno.test("a single host rests only while nothing can happen, and wakes at once"
     listener();
     assert.deepEqual(runsIn(60), [60, 4]);
   }
-  const causes = [{ runstate: Runstate.paused }, { operations: 1 }, { connections: 1 }, { hangs: true }, {
-    connected: false,
-  }];
+  const causes = [
+    { runstate: Runstate.paused },
+    { operations: 1 },
+    { connections: 1 },
+    { hangs: true },
+    { connected: false },
+  ];
   for (const cause of causes) {
     fallAsleep();
     Object.assign(state, cause);

@@ -127,10 +127,11 @@ Deno.test("bad or expiring files are a problem, and the last good pair stays", a
   const both = `Bag Attributes\n${good.key}\n${good.cert}`.replaceAll("\n", "\r\n");
   for (const file of [certificateFile, keyFile]) await Deno.writeTextFile(file, both);
   for (
-    const [day, expected] of [[75, /^$/], [77, /^warning .* expires on/], [
-      91,
-      /^critical .* expired on/,
-    ]] as const
+    const [day, expected] of [
+      [75, /^$/],
+      [77, /^warning .* expires on/],
+      [91, /^critical .* expired on/],
+    ] as const
   ) {
     days = day;
     assert.match(await problem(), expected);

@@ -20,10 +20,13 @@ Deno.test("doctor names the ISOs that scoped tokens lose, until they are offered
   }
   const { files } = shared.tree;
   const advice = (...offers: string[]) =>
-    tokenAdvice({ names: ['token "ci"', 'SSO group "dev"'], offers, vms: ["web"] }, {
-      names: (path) => files.names(shared.at(path)),
-      directories: (path) => files.directories(shared.at(path)),
-    });
+    tokenAdvice(
+      { names: ['token "ci"', 'SSO group "dev"'], offers, vms: ["web"] },
+      {
+        names: (path) => files.names(shared.at(path)),
+        directories: (path) => files.directories(shared.at(path)),
+      },
+    );
   const [all] = await advice();
   assert.match(
     all?.what ?? "",

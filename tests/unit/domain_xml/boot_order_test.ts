@@ -70,10 +70,10 @@ Deno.test("any order reaches libvirt and is read back, and the disks keep their 
     fc.property(orders, orders, (first, second) => {
       const created = built({ ...VM, boot_order: first });
       for (
-        const [xml, asked] of [[created, first], [
-          edited(created, { ...VM, boot_order: second }),
-          second,
-        ]] as const
+        const [xml, asked] of [
+          [created, first],
+          [edited(created, { ...VM, boot_order: second }), second],
+        ] as const
       ) {
         const order = [...new Set([...asked, "disk0"])];
         assert.deepEqual(bootSources(xml), order.map((name) => SOURCES[name]));

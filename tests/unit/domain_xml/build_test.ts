@@ -169,10 +169,11 @@ Deno.test("physical addresses are wide enough for the memory and for what QEMU a
 });
 
 Deno.test("UEFI declines firmware that would refuse unsigned guests", () => {
-  const uefi = buildDomainXml(UUID, { ...SMALL_VMDEF, firmware: Firmware.uefi }, {
-    ...DEBIAN,
-    capabilities: Q35,
-  });
+  const uefi = buildDomainXml(
+    UUID,
+    { ...SMALL_VMDEF, firmware: Firmware.uefi },
+    { ...DEBIAN, capabilities: Q35 },
+  );
   assert.match(uefi, /<feature enabled="no" name="secure-boot"\/>/);
 });
 

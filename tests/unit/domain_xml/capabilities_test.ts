@@ -53,23 +53,26 @@ Deno.test("the capabilities of a machine type are read from libvirt 9.0", () => 
     cpuModels: [q35.cpuModels.has("Westmere"), q35.cpuModels.has("EPYC")],
     knownCpuModels: [q35.knownCpuModels.has("Westmere"), q35.knownCpuModels.has("EPYC")],
   };
-  assert.deepEqual({ ...q35, ...models, loaders: q35.loaders.length, hostCpu: q35.hostCpu?.model }, {
-    hostCpu: "EPYC",
-    enlightenments: new Set(["spinlocks", "vendor_id"]),
-    emulator: "/usr/bin/qemu-system-x86_64",
-    domainType: "qemu",
-    machine: "pc-q35-7.2",
-    arch: "x86_64",
-    maxVcpus: 288,
-    iothreads: true,
-    firmware: new Set(["efi"]),
-    loaders: 3,
-    cpuModes: new Set(["maximum", "host-model", "custom"]),
-    cpuModels: [true, false],
-    knownCpuModels: [true, true],
-    rngBackends: new Set(["random", "egd", "builtin"]),
-    genid: true,
-  });
+  assert.deepEqual(
+    { ...q35, ...models, loaders: q35.loaders.length, hostCpu: q35.hostCpu?.model },
+    {
+      hostCpu: "EPYC",
+      enlightenments: new Set(["spinlocks", "vendor_id"]),
+      emulator: "/usr/bin/qemu-system-x86_64",
+      domainType: "qemu",
+      machine: "pc-q35-7.2",
+      arch: "x86_64",
+      maxVcpus: 288,
+      iothreads: true,
+      firmware: new Set(["efi"]),
+      loaders: 3,
+      cpuModes: new Set(["maximum", "host-model", "custom"]),
+      cpuModels: [true, false],
+      knownCpuModels: [true, true],
+      rngBackends: new Set(["random", "egd", "builtin"]),
+      genid: true,
+    },
+  );
   assert.ok(!q35.cpuModels.has("EPYC"), "not usable there");
 });
 

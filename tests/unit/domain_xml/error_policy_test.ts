@@ -55,9 +55,9 @@ Deno.test("an update keeps the policy that virsh has given to a disk, unless it 
   const moved = { ...SMALL_VMDEF.osdisk, bus: DiskBus.sata };
   assert.deepEqual(policies(edited(xml, { osdisk: moved, disks: [DATA] })), ["enospace -", "stop stop"]);
   const changed = edited(xml, { on_io_error: "report" });
-  assert.deepEqual([policies(changed), parseDomainXml(changed).def.on_io_error], [
-    ["report report"],
-    "report",
-  ]);
+  assert.deepEqual(
+    [policies(changed), parseDomainXml(changed).def.on_io_error],
+    [["report report"], "report"],
+  );
   assert.equal(parseDomainXml(xml.replace('"leave"', '"of a later version"')).def.on_io_error, "leave");
 });

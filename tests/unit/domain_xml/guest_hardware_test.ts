@@ -64,8 +64,9 @@ Deno.test("a resumed guest finds its memory modules where they were", () => {
 Deno.test("a resumed guest gets its hot-plugged memory out of the definition's total", () => {
   const withCell = (kib: number) =>
     DOMAIN.replace("<cpu mode='host-model'/>", `<cpu><numa><cell memory='${kib}' unit='KiB'/></numa></cpu>`);
-  const device = (kib: number) =>
-    `<memory model='virtio-mem'><target><size unit='KiB'>${kib}</size><requested unit='KiB'>2048</requested>
+  const device = (
+    kib: number,
+  ) => `<memory model='virtio-mem'><target><size unit='KiB'>${kib}</size><requested unit='KiB'>2048</requested>
     </target><address type='pci' domain='0x0000' bus='0x00' slot='0x1f' function='0x0'/></memory></devices>`;
   const live = withCell(48_128).replace("</devices>", device(16_384));
   const resumed = withRuntimeFacts(withCell(64_512), runtimeFactsOf(live, undefined));

@@ -118,10 +118,10 @@ Deno.test("a definition with mappings is trusted and can move; the XML of its gu
   );
   assert.equal(reaching(live).length, 2);
   assert.match(parsePlatform(live).unmovable.join(), /mapping "gpu".*mapping "data"/);
-  assert.deepEqual([hasDevice(live, card), hasDevice(live, { ...card, source: "0000:03:00.1" })], [
-    true,
-    false,
-  ]);
+  assert.deepEqual(
+    [hasDevice(live, card), hasDevice(live, { ...card, source: "0000:03:00.1" })],
+    [true, false],
+  );
   assert.doesNotMatch(withMappedDevices(live, new Map()), /<hostdev|<filesystem/);
 });
 

@@ -33,11 +33,10 @@ Deno.test("a registry file of the prototype is read: the VM, how its disks are m
   assert.equal(def.cpudef.model, "host-passthrough");
   assert.deepEqual(def.custom, [{ name: "owner", value: "web team" }]);
   const { path, man, prov } = def.osdisk;
-  assert.deepEqual([path, man, prov], [
-    "/vms/ds/go1/os.qcow2",
-    DiskManagement.managed,
-    DiskProvisioning.thin,
-  ]);
+  assert.deepEqual(
+    [path, man, prov],
+    ["/vms/ds/go1/os.qcow2", DiskManagement.managed, DiskProvisioning.thin],
+  );
   assert.deepEqual(def.disks.map(({ path, device }) => [path, device]), [[LUN, DiskDevice.lun]]);
   assert.deepEqual(operations.map(({ op, ts, status }) => [op, ts, status]), [[
     "VmBoot",
@@ -59,10 +58,10 @@ Deno.test("an update keeps its lease and everything else; removing the disk remo
   const lines = (xml: string) => new Set(xml.split("\n").map((line) => line.trim()));
   assert.equal(edited((def) => def), XML);
   const after = edited((def) => ({ ...def, memory: { ...def.memory, total: 2_048 } }));
-  assert.deepEqual([...lines(XML).difference(lines(after))], [
-    "<memory unit='KiB'>1048576</memory>",
-    "<currentMemory unit='KiB'>1048576</currentMemory>",
-  ]);
+  assert.deepEqual(
+    [...lines(XML).difference(lines(after))],
+    ["<memory unit='KiB'>1048576</memory>", "<currentMemory unit='KiB'>1048576</currentMemory>"],
+  );
   assert.ok(after.includes(`<key>${KEY}</key>`));
   const without = edited((def) => ({ ...def, osdisk: { ...def.osdisk, path: "/vms/ds/other.qcow2" } }));
   assert.ok(!without.includes(KEY));

@@ -49,17 +49,19 @@ Deno.test("each host finds the same best CPU model and machine type", async () =
   for (const platform of platforms) await platform.publish();
   for (const platform of platforms) {
     const { model, removed, extra, machines, skipped } = await platform.cpu();
-    assert.deepEqual([model, removed, extra, machines, skipped.length], ["Haswell", [], ["ssbd"], [
-      "pc-i440fx-7.2",
-    ], 1]);
+    assert.deepEqual(
+      [model, removed, extra, machines, skipped.length],
+      ["Haswell", [], ["ssbd"], ["pc-i440fx-7.2"], 1],
+    );
   }
 
   const aged = { ...OLD, clusterMachines: new Set(["pc-i440fx-6.2"]) };
   for (
-    const [more, isUpgraded] of [[{}, true], [{ machine: "pc-i440fx-6.2" }, false], [
-      { os: "windows" },
-      false,
-    ]] as const
+    const [more, isUpgraded] of [
+      [{}, true],
+      [{ machine: "pc-i440fx-6.2" }, false],
+      [{ os: "windows" }, false],
+    ] as const
   ) {
     const xml = buildDomainXml(VM, { ...SMALL_VMDEF, ...more }, aged);
     const steps = await stepsFor({ platform: platforms[0] } as unknown as StepParts, VM, xml);

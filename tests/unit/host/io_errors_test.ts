@@ -37,10 +37,10 @@ Deno.test("which disk has failed is known when libvirt has told, and until then 
   errors.note("2", "db", true);
   await settled();
   const untold = "a disk is full, or cannot be read or written";
-  assert.deepEqual([errors.pauses.get("1"), errors.pauses.get("2")?.why], [
-    { name: "web", why: untold, since: 7 },
-    untold,
-  ]);
+  assert.deepEqual(
+    [errors.pauses.get("1"), errors.pauses.get("2")?.why],
+    [{ name: "web", why: untold, since: 7 }, untold],
+  );
   assert.equal(lines.filter(({ level }) => level === "error").length, 0);
   told.resolve([{ disk: "/vms/ds/a.raw", isFull: true }, { disk: "sdb", isFull: false }]);
   await settled();

@@ -79,12 +79,10 @@ Deno.test("overcommit adds room until the guests really use the memory", () => {
   const headroom = (resident: number, swappedMiB: number = 0): number =>
     ledgerOf([vm("a", 9_000, resident)], { availableMiB: 9_000 - resident, swappedMiB }, limits).budget()
       .headroom;
-  assert.deepEqual([headroom(1_000), headroom(7_000), headroom(8_000), headroom(5_000, 3_000)], [
-    7_000,
-    2_000,
-    0,
-    0,
-  ]);
+  assert.deepEqual(
+    [headroom(1_000), headroom(7_000), headroom(8_000), headroom(5_000, 3_000)],
+    [7_000, 2_000, 0, 0],
+  );
 });
 
 Deno.test("a migrating VM counts once, from its acceptance on, and not for ever if it never comes", () => {

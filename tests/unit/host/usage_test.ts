@@ -15,13 +15,10 @@ Deno.test("a history keeps the last hour, however long it runs", () => {
   const history = new History();
   for (let n = 0; n < 1_000; n++) history.add(n * 15_000, using(n));
   const { ts, cpu, sent } = history.samples(at(999 * 15));
-  assert.deepEqual([ts.length, ts.at(-1), cpu[0], cpu.at(-1), sent.at(-1)], [
-    240,
-    1e12 + 999 * 15_000,
-    760,
-    999,
-    1004,
-  ]);
+  assert.deepEqual(
+    [ts.length, ts.at(-1), cpu[0], cpu.at(-1), sent.at(-1)],
+    [240, 1e12 + 999 * 15_000, 760, 999, 1004],
+  );
   assert.deepEqual(history.latestCpu(3), [997, 998, 999]);
   assert.deepEqual(history.samples(at(999 * 15 + 3_590)).cpu, [999]);
 });
@@ -47,13 +44,10 @@ Deno.test("the rates of disks survive a busy QEMU and a new start, and a VM that
     return items[0]?.read;
   };
   // Each of its two disks has read that much.
-  assert.deepEqual([take(0, 900), take(15, 1_200), take(30, "busy"), take(45, 1_800), take(60, 5)], [
-    0,
-    40,
-    0,
-    40,
-    0,
-  ]);
+  assert.deepEqual(
+    [take(0, 900), take(15, 1_200), take(30, "busy"), take(45, 1_800), take(60, 5)],
+    [0, 40, 0, 40, 0],
+  );
   runstate = Runstate.poweroff;
   assert.equal(take(75, 0), undefined);
   assert.deepEqual(usage.samples("vm").read, [40, 0, 40, 0]);

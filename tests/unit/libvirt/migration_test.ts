@@ -224,11 +224,11 @@ Deno.test("a job's end and each pass over memory arrive as events", async () => 
     if (event.kind === "job_completed") seen.push([event.job.type, event.job.error, event.job.downtimeMs]);
     if (seen.length === 3) break;
   }
-  assert.deepEqual(seen, [[uuid, 2], [JobType.failed, "lost", undefined], [
-    JobType.completed,
-    undefined,
-    40,
-  ]]);
+  assert.deepEqual(seen, [
+    [uuid, 2],
+    [JobType.failed, "lost", undefined],
+    [JobType.completed, undefined, 40],
+  ]);
 });
 
 Deno.test("calls that a driver does not support are refused with its reason, and leak nothing", async () => {

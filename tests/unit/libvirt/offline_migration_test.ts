@@ -15,13 +15,17 @@ function failingMigration(code: number, { isAtTarget = false } = {}) {
     migrate: () => Promise.reject(new VirtxError("refused", libvirt.message, { libvirt })),
   } as unknown as Domain;
   const defined: string[] = [];
-  const outcome = migrate(domain, { address: "127.0.0.1", rewrite: (xml) => `${xml} rewritten` }, {
-    secured: false,
-    signal: undefined,
-    abort: () => Promise.resolve(),
-    defineAtTarget: (xml) => Promise.resolve(!isAtTarget && defined.push(xml) > 0),
-    targetQemuVersion: () => assert.fail("no disk is copied"),
-  });
+  const outcome = migrate(
+    domain,
+    { address: "127.0.0.1", rewrite: (xml) => `${xml} rewritten` },
+    {
+      secured: false,
+      signal: undefined,
+      abort: () => Promise.resolve(),
+      defineAtTarget: (xml) => Promise.resolve(!isAtTarget && defined.push(xml) > 0),
+      targetQemuVersion: () => assert.fail("no disk is copied"),
+    },
+  );
   return { outcome, defined };
 }
 

@@ -44,10 +44,19 @@ Deno.test("the header of effects stays short, keeps any name, and admits what it
 
 Deno.test("malformed effects of another host still make sentences", () => {
   for (
-    const json of [null, 1, "x", {}, [null], [1], [{ vms: [7], vmcount: "x" }], [{
-      change: "later",
-      kind: 1,
-    }]]
+    const json of [
+      null,
+      1,
+      "x",
+      {},
+      [null],
+      [1],
+      [{ vms: [7], vmcount: "x" }],
+      [{
+        change: "later",
+        kind: 1,
+      }],
+    ]
   ) {
     for (const sentence of effectSentences(parseEffects(json))) assert.doesNotMatch(sentence, /undefined/);
   }

@@ -38,11 +38,10 @@ Deno.test("every name of a VM gives a valid name of a volume", () => {
 Deno.test("a new disk in a pool of volumes is managed and thick, and so is its copy", () => {
   const path = newPath({ size: 8 }, "web", new Set([`${POOL}/web.disk0`]), POOL) ?? "";
   const osdisk = completeDisk({ path, size: 8 });
-  assert.deepEqual([path, osdisk.man, osdisk.prov], [
-    `${POOL}/web.disk1`,
-    DiskManagement.managed,
-    DiskProvisioning.thick,
-  ]);
+  assert.deepEqual(
+    [path, osdisk.man, osdisk.prov],
+    [`${POOL}/web.disk1`, DiskManagement.managed, DiskProvisioning.thick],
+  );
   assert.equal(completeDisk({ path }).man, DiskManagement.unmanaged);
   const copy = copyDefinition({ ...SMALL_VMDEF, name: "web", osdisk, disks: [] }, "db");
   assert.deepEqual(copy.osdisk, { ...osdisk, path: `${POOL}/db.disk0` });

@@ -24,22 +24,25 @@ Deno.test("a typed unit overrides the menu, and other text is passed on", () => 
 });
 
 Deno.test("a firewall rule is the same after its row has shown it", async () => {
-  const rules = fc.record({
-    direction: fc.constant("in" as const),
-    protocol: fc.constantFrom("tcp" as const, "udp" as const),
-    ports: fc.constantFrom(["22"], ["80", "8000-8080"]),
-    remote: fc.constantFrom(
-      "10.0.0.0/8",
-      "fd00::/8",
-      "set:office",
-      "group:web",
-      "network:lan",
-      "tag:a=b@c#d",
-    ),
-    action: fc.constantFrom("drop" as const, "reject" as const),
-    log: fc.constant(true),
-    description: fc.constantFrom("admins", "a # b @ c"),
-  }, { requiredKeys: ["direction", "protocol"], noNullPrototype: true });
+  const rules = fc.record(
+    {
+      direction: fc.constant("in" as const),
+      protocol: fc.constantFrom("tcp" as const, "udp" as const),
+      ports: fc.constantFrom(["22"], ["80", "8000-8080"]),
+      remote: fc.constantFrom(
+        "10.0.0.0/8",
+        "fd00::/8",
+        "set:office",
+        "group:web",
+        "network:lan",
+        "tag:a=b@c#d",
+      ),
+      action: fc.constantFrom("drop" as const, "reject" as const),
+      log: fc.constant(true),
+      description: fc.constantFrom("admins", "a # b @ c"),
+    },
+    { requiredKeys: ["direction", "protocol"], noNullPrototype: true },
+  );
   await fc.assert(
     fc.property(
       rules,

@@ -163,10 +163,10 @@ async function assertUnmasked(scene: Scene, chain: string, which: string): Promi
   assert.ok(typeof address === "object" && address !== null);
   const peer = { uuid: THERE, name: "virt2", address: HOSTNAME, port: 80, hostPort: address.port };
   for (const method of ["GET", "POST"]) {
-    const asking = scene.client.askJson({ ...peer, prototype: false, capabilities: new Set<string>() }, {
-      method,
-      path: "/",
-    });
+    const asking = scene.client.askJson(
+      { ...peer, prototype: false, capabilities: new Set<string>() },
+      { method, path: "/" },
+    );
     await assert.rejects(asking, { kind: "unreachable", message: /its certificate/ }, which);
   }
 }
@@ -238,10 +238,10 @@ Deno.test("answers that are none are told as such, and end the request", async (
   for (const [text, message] of Object.entries(nonsense)) {
     answer = text;
     for (const method of ["GET", "POST"]) {
-      const asking = scene.client.askJson({ ...peer, prototype: false, capabilities: new Set<string>() }, {
-        method,
-        path: "/",
-      });
+      const asking = scene.client.askJson(
+        { ...peer, prototype: false, capabilities: new Set<string>() },
+        { method, path: "/" },
+      );
       await assert.rejects(asking, (error) => {
         assert.ok(error instanceof VirtxError && error.kind === "unreachable", String(error));
         assert.match(error.message, message, text);

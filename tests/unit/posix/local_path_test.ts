@@ -6,13 +6,16 @@ import { isAbsolute, parentOf, withSlashes } from "../../../lib/posix/local_path
 
 Deno.test("local paths are read as node:path reads them", async () => {
   const names = fc.array(fc.constantFrom("a", "b c", ".config", "ä.toml", ".."), { maxLength: 4 });
-  const systems = [[posix, ["", "/", "C:\\"]], [win32, [
-    "",
-    "\\",
-    "C:\\",
-    "z:/",
-    "\\\\nas\\share\\",
-  ]]] as const;
+  const systems = [
+    [posix, ["", "/", "C:\\"]],
+    [win32, [
+      "",
+      "\\",
+      "C:\\",
+      "z:/",
+      "\\\\nas\\share\\",
+    ]],
+  ] as const;
   for (const [system, roots] of systems) {
     const isWindows = system === win32;
     await fc.assert(

@@ -185,12 +185,10 @@ Deno.test("a file system inside the storage that hangs keeps nobody from the oth
   assert.equal((await waiting as VirtxError).kind, "timeout");
   await files.create(dir.at("a"), 0o600);
   assert.equal((await files.lstat(dir.at("a")))?.isFile, true);
-  assert.deepEqual([files.refusal(), share.health.conditions, isWritten, share.returns], [
-    undefined,
-    [],
-    false,
-    0,
-  ]);
+  assert.deepEqual(
+    [files.refusal(), share.health.conditions, isWritten, share.returns],
+    [undefined, [], false, 0],
+  );
   await share.release(fifo);
   await write;
   await until("the file system to answer again", () => Promise.resolve(share.returns || undefined), 60_000);

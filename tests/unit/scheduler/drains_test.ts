@@ -357,11 +357,10 @@ Deno.test("a drain leaves each guest owed that an outage keeps it from starting"
   Object.assign(scene.guests.get("stuck") ?? {}, { tied: "always" });
   await scene.reaches("drained");
   assert.equal(scene.state, "moved away off, stuck here off, waits here off");
-  assert.deepEqual([scene.owed.has("moved"), scene.owed.get("stuck"), scene.owed.get("waits")], [
-    true,
-    "now",
-    "after the maintenance",
-  ]);
+  assert.deepEqual(
+    [scene.owed.has("moved"), scene.owed.get("stuck"), scene.owed.get("waits")],
+    [true, "now", "after the maintenance"],
+  );
   scene.owed.clear(); // as after a drain of 0.6.0
   await scene.drains.resume(true, "anna");
   await scene.reaches("resumed");
@@ -408,10 +407,10 @@ Deno.test("a host only reboots without guests, and only resumes by itself after 
   const scene = new Scene({ a: {}, tied: { tied: "always" } });
   await scene.drain({ reboot: true });
   await scene.reaches("drained");
-  assert.deepEqual([scene.reboots, scene.drains.report().problem], [
-    0,
-    "it was not rebooted, because it still has tied",
-  ]);
+  assert.deepEqual(
+    [scene.reboots, scene.drains.report().problem],
+    [0, "it was not rebooted, because it still has tied"],
+  );
   await scene.drain({ reboot: true, shutdown: true });
   await scene.reaches("rebooting");
   await scene.restart(5_000);
@@ -488,10 +487,10 @@ Deno.test("a drain reboots its host only after the copies there have ended", asy
   scene.operations = 1;
   await scene.drain({ reboot: true, deadline: 120 });
   await scene.reaches("drained");
-  assert.deepEqual([scene.reboots, scene.drains.report().problem], [
-    0,
-    "it was not rebooted, because 1 operation still runs there",
-  ]);
+  assert.deepEqual(
+    [scene.reboots, scene.drains.report().problem],
+    [0, "it was not rebooted, because 1 operation still runs there"],
+  );
   assert.match(await scene.drains.stall() ?? "", /without its reboot/);
 
   await scene.drain({ reboot: true });

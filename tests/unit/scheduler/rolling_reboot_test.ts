@@ -106,11 +106,10 @@ Deno.test("hosts reboot in turn, the one that was asked last", async () => {
     change(host, { phase: "resumed" });
     await tick();
   }
-  assert.deepEqual([states(), begun, fault()], [
-    "completed: b done, c done, a done",
-    ["b", "c", "a"],
-    undefined,
-  ]);
+  assert.deepEqual(
+    [states(), begun, fault()],
+    ["completed: b done, c done, a done", ["b", "c", "a"], undefined],
+  );
 });
 
 Deno.test("an attended reboot begins no host that its client has not allowed", async () => {
@@ -127,11 +126,10 @@ Deno.test("an attended reboot begins no host that its client has not allowed", a
   await tick(5, 10_000);
   assert.equal(states(), "running: b done, c done, a waiting");
   await tick(1, MINUTE_MS);
-  assert.deepEqual([states(), begun, fault()], [
-    "cancelled: b done, c done, a waiting",
-    ["b", "c"],
-    undefined,
-  ]);
+  assert.deepEqual(
+    [states(), begun, fault()],
+    ["cancelled: b done, c done, a waiting", ["b", "c"], undefined],
+  );
 });
 
 Deno.test("a coordinator that ends at any step goes on, and reboots no host twice", async () => {

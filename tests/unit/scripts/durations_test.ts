@@ -11,10 +11,10 @@ Deno.test("a recording replaces an estimate, and files share their process's usa
   await using dir = await TempDir.create();
   const recorded = withUsage(GUESSED, { wall: 40, cpu: 8 }, new Map([["a", 2.9], ["b", 0.9]]));
   await writeDurations(dir.at("durations.json"), recorded);
-  assert.deepEqual([...await readDurations(pathToFileURL(dir.at("durations.json")))], [
-    ["a", { wall: 30, cpu: 6 }],
-    ["b", { wall: 10, cpu: 2 }],
-  ]);
+  assert.deepEqual(
+    [...await readDurations(pathToFileURL(dir.at("durations.json")))],
+    [["a", { wall: 30, cpu: 6 }], ["b", { wall: 10, cpu: 2 }]],
+  );
 });
 
 Deno.test("without a cgroup, a recording keeps the CPU time", () => {

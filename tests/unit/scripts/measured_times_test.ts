@@ -32,10 +32,12 @@ Deno.test("describeTimes names a test that has become slower, but none for a slo
 Deno.test("the measurements of several runs add up, and replace the estimates when they are recorded", async () => {
   await using directory = await TempDir.create();
   const guess = { wall: 99, cpu: 99, estimated: true } as const;
-  const recorded = new Map([["tests/a", guess], ["tests/b", guess], ["tests/c", guess], [
-    "tests/gone",
-    guess,
-  ]]);
+  const recorded = new Map([
+    ["tests/a", guess],
+    ["tests/b", guess],
+    ["tests/c", guess],
+    ["tests/gone", guess],
+  ]);
   const tree = new Map(["tests/a", "tests/b", "tests/c"].map((file) => [file, ""]));
   await updateDurations(
     directory.at("recorded"),

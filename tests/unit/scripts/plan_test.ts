@@ -65,11 +65,14 @@ for (const { name, lines, budget } of TIERS) {
 
 Deno.test("a file without an entry, with an estimate, or with none for its stack counts as unmeasured", () => {
   const files = ["apply", "drain", "readme"].map((name) => `tests/lab/${name}_test.ts`);
-  const known = new Map([[files[0] ?? "", { wall: 1, cpu: 1 }], [files[1] ?? "", {
-    wall: 1,
-    cpu: 1,
-    estimated: true as const,
-  }]]);
+  const known = new Map([
+    [files[0] ?? "", { wall: 1, cpu: 1 }],
+    [files[1] ?? "", {
+      wall: 1,
+      cpu: 1,
+      estimated: true as const,
+    }],
+  ]);
   assert.deepEqual(unmeasured(plan(files.join(" ")).parts, known).toSorted(), files.slice(1));
   assert.deepEqual(unmeasured(plan(`--stack sid ${files[0]}`).parts, known), [`sid: ${files[0]}`]);
 });

@@ -94,10 +94,11 @@ Deno.test("nil slices and maps are empty ones", () => {
 
 Deno.test("invented data of a member does no harm: keys, statuses, addresses, text", () => {
   const hostile = member({
-    Tags: map([str("__proto__"), str("x")], [str("constructor"), str("y")], [
-      str(""),
-      str("\u{1f4a5}".repeat(50), 2),
-    ]),
+    Tags: map(
+      [str("__proto__"), str("x")],
+      [str("constructor"), str("y")],
+      [str(""), str("\u{1f4a5}".repeat(50), 2)],
+    ),
     Addr: bin([1, 2, 3, 4, 5]),
     Status: str("excellent"),
     Name: [0xa4, 0xff, 0xe2, 0x82, 0xf0], // no UTF-8

@@ -42,10 +42,11 @@ Deno.test("a host without an IPv4 address of its own takes its IPv6 address", ()
 
 Deno.test("if it is not clear, the error lists the addresses", () => {
   for (
-    const [addresses, routes] of [[[ETH0, ETH1], ""], [[ETH0, own("eth0", "10.0.0.9")], ROUTES], [
-      [],
-      "",
-    ]] as const
+    const [addresses, routes] of [
+      [[ETH0, ETH1], ""],
+      [[ETH0, own("eth0", "10.0.0.9")], ROUTES],
+      [[], ""],
+    ] as const
   ) {
     assert.throws(() => chooseAddress(undefined, addresses, routes), {
       code: "invalid",

@@ -10,12 +10,10 @@ function strict(value: unknown): Fields {
 
 Deno.test("fields are read with their types, and unknown fields are ignored", () => {
   const fields = strict({ a: "x", b: 0, c: false, d: ["y"], e: [{ a: "z" }], f: null, later: {} });
-  assert.deepEqual([fields.text("a"), fields.number("b"), fields.flag("c"), fields.texts("d")], [
-    "x",
-    0,
-    false,
-    ["y"],
-  ]);
+  assert.deepEqual(
+    [fields.text("a"), fields.number("b"), fields.flag("c"), fields.texts("d")],
+    ["x", 0, false, ["y"]],
+  );
   assert.deepEqual(fields.list("e").map((item) => item.text("a")), ["z"]);
   assert.deepEqual(fields.list("f"), [], "programs in Go send null for an empty list");
 });

@@ -97,24 +97,25 @@ Deno.test("the pools of a host are what is mounted at /vms and below /vms/ds", a
   const { latency = -1, ...figures } = own?.figures ?? {};
   assert.ok(latency >= 0);
   assert.deepEqual(figures, { capacity: 4096, free: 1024, ts: 7 });
-  assert.deepEqual({ ...own, figures: undefined }, {
-    path: "/vms",
-    kind: "nfs",
-    type: "nfs4",
-    source: "nas:/vms",
-    figures: undefined,
-    fault: undefined,
-    flaws: [],
-    lease: 15,
-    warnings: [],
-    client: "host name ",
-  });
-  assert.deepEqual([fast?.path, fast?.kind, fast?.source, fast?.lease], [
-    "/vms/ds/fast",
-    "shared",
-    "mon:/fast",
-    undefined,
-  ]);
+  assert.deepEqual(
+    { ...own, figures: undefined },
+    {
+      path: "/vms",
+      kind: "nfs",
+      type: "nfs4",
+      source: "nas:/vms",
+      figures: undefined,
+      fault: undefined,
+      flaws: [],
+      lease: 15,
+      warnings: [],
+      client: "host name ",
+    },
+  );
+  assert.deepEqual(
+    [fast?.path, fast?.kind, fast?.source, fast?.lease],
+    ["/vms/ds/fast", "shared", "mon:/fast", undefined],
+  );
   assert.deepEqual(others, []);
 });
 
@@ -180,9 +181,10 @@ Deno.test("a pool that is full, slow or hung is told to /readyz until it is over
   const facts = (available: number) => ({ capacity: 4 * GIB, available, readOnly: false });
   host.answers.set("/vms/ds/fast", Promise.resolve(facts(GIB / 128)));
   assert.match(await told(), /^\/vms\/ds\/fast is full: 8 MiB are free/);
-  assert.deepEqual(host.watch.list().map(({ warnings }) => warnings?.map(({ code }) => code)), [[], [
-    "full",
-  ]]);
+  assert.deepEqual(host.watch.list().map(({ warnings }) => warnings?.map(({ code }) => code)), [
+    [],
+    ["full"],
+  ]);
   host.answers.clear();
   assert.equal(await told(), "");
 

@@ -47,12 +47,10 @@ class Script implements AsyncDisposable {
 Deno.test("a qemu-img that cannot be killed does not keep others from running, and its caller waits for it", async () => {
   // Like a process in the midst of a call that hangs, it has not ended until what it left behind lets go of
   // its output.
-  await using script = await Script.create((at) =>
-    `case "$*" in
+  await using script = await Script.create((at) => `case "$*" in
   *7M) /bin/sh -c ': >"${at("begun")}"; until [ -e "${at("end")}" ]; do /bin/sleep 0.05; done' & wait ;;
   *) env >"${at("environment")}"; pwd >>"${at("environment")}" ;;
-esac`
-  );
+esac`);
   const { dir, image } = script;
   const qemuImg = script.qemuImg({ graceMs: 100 });
   const cancel = new AbortController();
@@ -163,10 +161,10 @@ Deno.test("a copy that only reads outlasts the timeout, and ends when it stalls"
   }(libc);
   const { image } = script;
   await assert.rejects(
-    script.qemuImg({ files, timeoutMs: 2_000 }).fill({ file: image.path, format: "raw" }, {
-      ...image,
-      maxMiB: 1,
-    }),
+    script.qemuImg({ files, timeoutMs: 2_000 }).fill(
+      { file: image.path, format: "raw" },
+      { ...image, maxMiB: 1 },
+    ),
     { kind: "timeout", message: "qemu-img made no progress for 2 s (provision-timeout)" },
   );
   assert.ok(checks > 6, `it ended after ${checks} checks`);
@@ -214,11 +212,10 @@ Deno.test("a chain of 32 images of 10 TiB is copied within the limits", async ()
   }
   await run("qemu-io", "-c", "write -P 7 9T 64k", dir.at("from"));
   const layer = { file: dir.at("from"), format: "qcow2" } as const;
-  await qemuImg.fill({ ...layer, bases: Array(31).fill(layer) }, {
-    path: dir.at("to"),
-    format: "qcow2",
-    maxMiB: 10 << 20,
-  });
+  await qemuImg.fill(
+    { ...layer, bases: Array(31).fill(layer) },
+    { path: dir.at("to"), format: "qcow2", maxMiB: 10 << 20 },
+  );
   await run("qemu-io", "-c", "read -P 7 9T 64k", dir.at("to"));
 });
 

@@ -34,14 +34,10 @@ for (const format of ["qcow2", "raw"] as const) {
       const info = JSON.parse(await run("qemu-img", "info", "--output=json", "-f", format, file));
       assert.equal(info["virtual-size"], 24 << 20);
       const facts = await shared.storage().disks.inspect(disk);
-      assert.deepEqual({ ...facts, physicalMiB: 0 }, {
-        sizeMiB: 24,
-        bytes: 24 << 20,
-        prov,
-        format,
-        physicalMiB: 0,
-        dirty: false,
-      });
+      assert.deepEqual(
+        { ...facts, physicalMiB: 0 },
+        { sizeMiB: 24, bytes: 24 << 20, prov, format, physicalMiB: 0, dirty: false },
+      );
       assert.ok(
         prov === thick ? facts.physicalMiB >= 24 : facts.physicalMiB <= 1,
         `${facts.physicalMiB} MiB`,

@@ -174,10 +174,12 @@ Deno.test("what a cluster has for a VM is carried along, or its loss is named", 
   await step("what cannot be set up is named, kept for the next site, and can be given up", async () => {
     policies.refusal = "no leases";
     const ha = { kind: "ha", name: "", settings: { priority: 3 } };
-    const recorded = [ha, { kind: "snapshot-job", name: "other" }, { kind: "backup-job", name: "b" }, {
-      kind: "later-kind",
-      name: "x",
-    }];
+    const recorded = [
+      ha,
+      { kind: "snapshot-job", name: "other" },
+      { kind: "backup-job", name: "b" },
+      { kind: "later-kind", name: "x" },
+    ];
     const vm = subjectOf(uuid, await hypervisor.definition(uuid));
     const arrival = { vm, by: "switchover", recorded } as const;
     const losses = [

@@ -169,10 +169,11 @@ Deno.test("a pool's files are listed, and only orphans go to the trash", async (
     const page = async (offset: number) =>
       (await api.request("GET", `${POOL}/files?search=many/&offset=${offset}`)).body as PoolFileList;
     const pages = [await page(0), await page(100), await page(200)];
-    assert.deepEqual(pages.map(({ items, total }) => [items.length, total]), [[100, 250], [100, 250], [
-      50,
-      250,
-    ]]);
+    assert.deepEqual(pages.map(({ items, total }) => [items.length, total]), [
+      [100, 250],
+      [100, 250],
+      [50, 250],
+    ]);
     assert.equal(new Set(pages.flatMap(({ items }) => items.map(({ path }) => path))).size, 250);
   });
 });

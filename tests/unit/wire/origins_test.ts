@@ -62,9 +62,14 @@ Deno.test("fields of later versions are ignored", () => {
 Deno.test("impossible values are refused", () => {
   for (const value of [null, [], {}, { ...VECTOR, origins: [{}] }]) assertRefused(parseVector, value);
   const [entry] = VECTOR.origins;
-  const entries = [{ epoch: 0 }, { epoch: 1.5 }, { seq: -1 }, { digest: "xyz" }, { uuid: "X" }, {
-    count: -1,
-  }];
+  const entries = [
+    { epoch: 0 },
+    { epoch: 1.5 },
+    { seq: -1 },
+    { digest: "xyz" },
+    { uuid: "X" },
+    { count: -1 },
+  ];
   for (const wrong of entries) assertRefused(parseVector, { ...VECTOR, origins: [{ ...entry, ...wrong }] });
   for (const value of [{}, [{ uuid: "" }], [{ uuid: HOST, since: {} }]]) assertRefused(parseWants, value);
   const [vm] = STATE.vms;

@@ -117,41 +117,50 @@ const int16 = fc.nat(32767);
 const int32 = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
 const ts = fc.maxSafeNat();
 const stamp = fc.option(
-  fc.record<Stamp>({
-    epoch: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
-    seq: fc.maxSafeNat(),
-    digest: fc.bigInt(0n, 2n ** 64n - 1n).map((bits) => bits.toString(16).padStart(16, "0")),
-  }, { noNullPrototype: true }),
+  fc.record<Stamp>(
+    {
+      epoch: fc.integer({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      seq: fc.maxSafeNat(),
+      digest: fc.bigInt(0n, 2n ** 64n - 1n).map((bits) => bits.toString(16).padStart(16, "0")),
+    },
+    { noNullPrototype: true },
+  ),
   { nil: undefined },
 );
 const uuid = fc.uuid();
-const hosts = fc.record<HostInfo>({
-  uuid,
-  name: text,
-  arch: text,
-  vendor: text,
-  model: text,
-  nodes: int16,
-  sockets: int16,
-  cores: int16,
-  threads: int16,
-  cstate: fc.constantFrom(...Object.values(HostState)),
-  memoryavailable: int32,
-  hpavailable: int32,
-  osid: text,
-  osv: text,
-  ts,
-}, { noNullPrototype: true });
-const vms = fc.record<VmInfo>({
-  uuid,
-  host: uuid,
-  runstate: fc.constantFrom(...Object.values(Runstate)),
-  name: text,
-  vlanid: fc.nat(4094),
-  custom: fc.array(fc.record({ name: text, value: text }, { noNullPrototype: true }), { maxLength: 4 }),
-  vcpus: int16,
-  ts,
-}, { noNullPrototype: true });
+const hosts = fc.record<HostInfo>(
+  {
+    uuid,
+    name: text,
+    arch: text,
+    vendor: text,
+    model: text,
+    nodes: int16,
+    sockets: int16,
+    cores: int16,
+    threads: int16,
+    cstate: fc.constantFrom(...Object.values(HostState)),
+    memoryavailable: int32,
+    hpavailable: int32,
+    osid: text,
+    osv: text,
+    ts,
+  },
+  { noNullPrototype: true },
+);
+const vms = fc.record<VmInfo>(
+  {
+    uuid,
+    host: uuid,
+    runstate: fc.constantFrom(...Object.values(Runstate)),
+    name: text,
+    vlanid: fc.nat(4094),
+    custom: fc.array(fc.record({ name: text, value: text }, { noNullPrototype: true }), { maxLength: 4 }),
+    vcpus: int16,
+    ts,
+  },
+  { noNullPrototype: true },
+);
 
 Deno.test("records are the same after encoding and decoding, and never longer than an agent accepts", async () => {
   await fc.assert(fc.property(hosts, stamp, (host, origin) => {

@@ -149,61 +149,63 @@ export function addOvaOperations(
     },
   );
 
-  endpoints.add({
-    id: "VmImportOva",
-    access: "operator",
-    transfer: ({ body }) => ({
-      source: body.ova,
-      hasXml: body.restore_domain,
-      editsGuest: body.keep_nic_names,
-    }),
-    namedHost: ({ body }) => body.host,
-    method: "post",
-    path: "/ova/import",
-    tag: "VMs",
-    summary: "Create a VM from an OVA",
-    description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes. " +
-      `With uuid, the VM gets that UUID. A CD with the source <ova>/${ENVIRONMENT_CD} gets the environment.`,
-    query: DefinitionQuerySchema,
-    body: {
-      schema: z.strictObject({
-        ova: SourcePath,
-        uuid: Uuid.optional(),
-        environment: z.strictObject({
-          id: SystemId,
-          properties: z.array(z.strictObject(PROPERTY).openapi("OvfValue")),
-        }).openapi("OvfEnvironment").optional(),
-        restore_domain: RestoreDomain,
-        datastores: StateDatastores,
-        reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
-        live: flag("Copy its disks in the background, as the operation DiskStream").optional(),
-        bandwidth: int32("With live: MiB/s for that copy; 0: unlimited", 1_000_000).optional(),
-        keep_nic_names: flag("Add a udev rule to a Linux guest. Needs guestfish and the role admin")
-          .optional(),
-        ignore_locks: flag("Import it although it seems to be running").optional(),
-        allow: z.array(z.enum(IMPORT_ALLOWANCES)).optional()
-          .openapi({ description: "Import it despite these obstacles of its source; see OvaGet" }),
-        vmdef: VmdefSchema,
-        host: hostWish("Host to create it on, or empty for the host that receives the request"),
-        start: StartAfterwards,
-      }).openapi("OvaImportOptions"),
-      rules: checkNewVmdef,
-      example: { ...VM_CREATE_EXAMPLE, ova: EXAMPLE },
+  endpoints.add(
+    {
+      id: "VmImportOva",
+      access: "operator",
+      transfer: ({ body }) => ({
+        source: body.ova,
+        hasXml: body.restore_domain,
+        editsGuest: body.keep_nic_names,
+      }),
+      namedHost: ({ body }) => body.host,
+      method: "post",
+      path: "/ova/import",
+      tag: "VMs",
+      summary: "Create a VM from an OVA",
+      description: "As VmCreate, but disks may have their source in the archive, as OvaGet proposes. " +
+        `With uuid, the VM gets that UUID. A CD with the source <ova>/${ENVIRONMENT_CD} gets the environment.`,
+      query: DefinitionQuerySchema,
+      body: {
+        schema: z.strictObject({
+          ova: SourcePath,
+          uuid: Uuid.optional(),
+          environment: z.strictObject({
+            id: SystemId,
+            properties: z.array(z.strictObject(PROPERTY).openapi("OvfValue")),
+          }).openapi("OvfEnvironment").optional(),
+          restore_domain: RestoreDomain,
+          datastores: StateDatastores,
+          reset_nvram: z.boolean().optional().openapi({ description: "Leave out its UEFI variables" }),
+          live: flag("Copy its disks in the background, as the operation DiskStream").optional(),
+          bandwidth: int32("With live: MiB/s for that copy; 0: unlimited", 1_000_000).optional(),
+          keep_nic_names: flag("Add a udev rule to a Linux guest. Needs guestfish and the role admin")
+            .optional(),
+          ignore_locks: flag("Import it although it seems to be running").optional(),
+          allow: z.array(z.enum(IMPORT_ALLOWANCES)).optional()
+            .openapi({ description: "Import it despite these obstacles of its source; see OvaGet" }),
+          vmdef: VmdefSchema,
+          host: hostWish("Host to create it on, or empty for the host that receives the request"),
+          start: StartAfterwards,
+        }).openapi("OvaImportOptions"),
+        rules: checkNewVmdef,
+        example: { ...VM_CREATE_EXAMPLE, ova: EXAMPLE },
+      },
+      answers: {
+        200: { description: "With dry_run: what would prevent it", schema: DefinitionVerdictSchema },
+        201: { description: "The UUID of the new VM", schema: Uuid },
+      },
+      at: ({ body }) => body.host,
+      tracked: true,
+      timeoutClass: "storage",
+      failures: [...failures, "not_found", "cancelled", "duplicate"],
     },
-    answers: {
-      200: { description: "With dry_run: what would prevent it", schema: DefinitionVerdictSchema },
-      201: { description: "The UUID of the new VM", schema: Uuid },
-    },
-    at: ({ body }) => body.host,
-    tracked: true,
-    timeoutClass: "storage",
-    failures: [...failures, "not_found", "cancelled", "duplicate"],
-  }, (input) =>
-    answerCreation({ vms, tracking }, {
-      ...input,
-      body: { ...input.body, willStart: input.body.start },
-      uuid: input.body.uuid ?? "",
-    }));
+    (input) =>
+      answerCreation(
+        { vms, tracking },
+        { ...input, body: { ...input.body, willStart: input.body.start }, uuid: input.body.uuid ?? "" },
+      ),
+  );
 
   endpoints.add({
     id: "VmExportOva",

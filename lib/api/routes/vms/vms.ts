@@ -241,11 +241,10 @@ export function addVmOperations(
     if (input.query.dry_run === "true") {
       return respondJson(200, await vms.checkImport(options, uuid === "" ? crypto.randomUUID() : uuid));
     }
-    return await tracking.answer({ ...input, uuid }, {
-      run: (vm, control) => vms.import(options, vm, control),
-      needsStorage: true,
-      answer: respondCreated,
-    });
+    return await tracking.answer(
+      { ...input, uuid },
+      { run: (vm, control) => vms.import(options, vm, control), needsStorage: true, answer: respondCreated },
+    );
   });
 
   endpoints.add({

@@ -16,10 +16,12 @@ export async function run({ cluster, printer, out }: Context): Promise<ExitCode>
     () =>
       renderDetails([
         {
-          lines: [["Issuer", issuer], ["Its keys", keys], ["Client id", client], [
-            "Client secret",
-            confidential ? "set" : "none",
-          ]],
+          lines: [
+            ["Issuer", issuer],
+            ["Its keys", keys],
+            ["Client id", client],
+            ["Client secret", confidential ? "set" : "none"],
+          ],
         },
         {
           heading: `Roles by the claim ${claim}`,

@@ -15,10 +15,12 @@ export async function run({ cluster: connect, printer, out }: Context): Promise<
       ? readableScopeText(scope, hostNames(scope.hosts ? await cluster.hosts() : []))
       : "all";
     return renderDetails([{
-      lines: [["Name", name], ["Role", role], ["Scope", team ? `team ${team}: ${scoped}` : scoped], [
-        "Server",
-        record.server,
-      ]],
+      lines: [
+        ["Name", name],
+        ["Role", role],
+        ["Scope", team ? `team ${team}: ${scoped}` : scoped],
+        ["Server", record.server],
+      ],
     }], out.colours);
   });
   return ExitCode.ok;

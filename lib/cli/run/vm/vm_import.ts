@@ -80,17 +80,20 @@ async function importOne(
   }
   await using tracker = await Tracker.start(context, cluster, [vmname]);
   let uuid = verdict.vm;
-  const outcome = await carryOut({
-    vm: { uuid, name: vmname },
-    title: `Importing ${vmname}`,
-    ...requestFor("POST /vms/import", { query, body }),
-    done: (result) => {
-      uuid = String(result);
-      return `imported, ${uuid}`;
+  const outcome = await carryOut(
+    {
+      vm: { uuid, name: vmname },
+      title: `Importing ${vmname}`,
+      ...requestFor("POST /vms/import", { query, body }),
+      done: (result) => {
+        uuid = String(result);
+        return `imported, ${uuid}`;
+      },
+      details: () => ({ host, findings }),
+      begun: "importing",
     },
-    details: () => ({ host, findings }),
-    begun: "importing",
-  }, { context, cluster, tracker, noWait: isNoWait(input) });
+    { context, cluster, tracker, noWait: isNoWait(input) },
+  );
   tracker.report({ ...outcome, vm: { uuid, name: vmname } });
   if (options.quiet && isForPeople(options.format)) tracker.print(uuid);
   return ExitCode.ok;

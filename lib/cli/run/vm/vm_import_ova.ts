@@ -61,21 +61,24 @@ async function create(
   }
   const allow = IMPORT_ALLOWANCES.filter((kind) => input.strings("allow").includes(kind));
   const { host, chosen } = await placed(vmdef, cluster, input);
-  const code = await createVm({
-    vmdef,
-    host,
-    ova,
-    environment,
-    restore_domain: proposal.restore_domain,
-    datastores: proposal.datastores,
-    reset_nvram: input.flag("reset-nvram") || undefined,
-    live: input.flag("live") || undefined,
-    bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
-    keep_nic_names: input.flag("keep-nic-names") || undefined,
-    ignore_locks: input.flag("ignore-locks") || undefined,
-    ...allow.length > 0 && { allow },
-    ...keepsIds && { uuid },
-  }, { context, cluster, input, chosen });
+  const code = await createVm(
+    {
+      vmdef,
+      host,
+      ova,
+      environment,
+      restore_domain: proposal.restore_domain,
+      datastores: proposal.datastores,
+      reset_nvram: input.flag("reset-nvram") || undefined,
+      live: input.flag("live") || undefined,
+      bandwidth: sizeOf(input.string("bandwidth")?.replace(/\/s$/, ""), "--bandwidth"),
+      keep_nic_names: input.flag("keep-nic-names") || undefined,
+      ignore_locks: input.flag("ignore-locks") || undefined,
+      ...allow.length > 0 && { allow },
+      ...keepsIds && { uuid },
+    },
+    { context, cluster, input, chosen },
+  );
   if (input.flag("live") && !input.flag("dry-run")) await showBackgroundCopy(context, cluster, vmdef.name);
   return code;
 }

@@ -28,14 +28,17 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const question = known === undefined ? unknownQuestion(vm) : riskQuestion(known, host, directory);
   if (question !== undefined && !await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
   await using tracker = await Tracker.start(context, cluster, [vm.name]);
-  const outcome = await carryOut({
-    vm,
-    title: `Registering ${vm.name}`,
-    ...requestFor("PUT /vms/{uuid}/register", { uuid: vm.uuid, body: { host } }),
-    done: (result, warning) =>
-      warning !== "" ? `${DEFINED}; ${warning}` : result === "defined" ? DEFINED : "registered",
-    begun: "registering",
-  }, { context, cluster, tracker, noWait: false });
+  const outcome = await carryOut(
+    {
+      vm,
+      title: `Registering ${vm.name}`,
+      ...requestFor("PUT /vms/{uuid}/register", { uuid: vm.uuid, body: { host } }),
+      done: (result, warning) =>
+        warning !== "" ? `${DEFINED}; ${warning}` : result === "defined" ? DEFINED : "registered",
+      begun: "registering",
+    },
+    { context, cluster, tracker, noWait: false },
+  );
   tracker.report(outcome);
   return ExitCode.ok;
 }

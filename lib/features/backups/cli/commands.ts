@@ -218,10 +218,11 @@ export const BACKUP_COMMANDS: readonly Command[] = [
       "If the VM was off for one of the two, or its disks have grown between them, the base leaves the list " +
       "at once, and its files stay while they are needed.",
     arguments: [OF_VM, { ...BACKUP, many: true, optional: true }],
-    flags: [{ name: "all", summary: "All backups of the VM" }, {
-      name: "fold",
-      summary: "Merge them into the backups that build on them",
-    }, YES_FLAG],
+    flags: [
+      { name: "all", summary: "All backups of the VM" },
+      { name: "fold", summary: "Merge them into the backups that build on them" },
+      YES_FLAG,
+    ],
     examples: [{ command: "virtx backup delete web2 --all --yes", summary: "Without asking" }],
     load: () => import("./backup_delete.ts"),
   },

@@ -41,14 +41,18 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
   showNotes(context, shown);
   const details = () => ({ backup: backup.name, ...shown });
   const request = restoring({ host: verdict.host, plan: verdict.plan });
-  const code = await requestVm(verdict.vmdef.name, { ...request, details }, {
-    context,
-    cluster,
-    input,
-    chosen: host === undefined && directory.hosts.length > 1 ? verdict.name : undefined,
-    withStart: request,
-    starts: choice.live,
-  });
+  const code = await requestVm(
+    verdict.vmdef.name,
+    { ...request, details },
+    {
+      context,
+      cluster,
+      input,
+      chosen: host === undefined && directory.hosts.length > 1 ? verdict.name : undefined,
+      withStart: request,
+      starts: choice.live,
+    },
+  );
   await showCopy(restore, verdict.vmdef.name);
   return code;
 }

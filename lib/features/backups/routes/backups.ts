@@ -422,11 +422,12 @@ export function addBackupOperations(
   }, (input) =>
     tracking.answer(input, {
       run: (uuid, control) =>
-        o.releasingBitmaps(input, async () =>
-          await (await service.backups()).fold(uuid, input.query.name, control)),
+        o.releasingBitmaps(
+          input,
+          async () => await (await service.backups()).fold(uuid, input.query.name, control),
+        ),
       needsStorage: true,
-      answer: () =>
-        respondEmpty(204),
+      answer: () => respondEmpty(204),
     }));
 
   endpoints.add(

@@ -148,10 +148,13 @@ export function addRestoreOperations(
         await endpoints.onStorage(msg`make a dry run`, () => restores.checkNewVm(vm, request)),
       );
     }
-    return await tracking.answer({ ...input, uuid: body.name === undefined ? vm : "" }, {
-      run: (uuid, control) => restores.newVm(vm, request, uuid, control),
-      needsStorage: true,
-      answer: respondCreated,
-    });
+    return await tracking.answer(
+      { ...input, uuid: body.name === undefined ? vm : "" },
+      {
+        run: (uuid, control) => restores.newVm(vm, request, uuid, control),
+        needsStorage: true,
+        answer: respondCreated,
+      },
+    );
   });
 }

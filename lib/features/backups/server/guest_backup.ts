@@ -323,11 +323,14 @@ export async function baseOf(
     const since = backupBitmap(previous.manifest.id, before.bitmapSuffix);
     const isCompared = canCompare && began === undefined && previous.manifest.consistency === "off";
     const why = chain.find(({ doubt }) => doubt)?.doubt ??
-      (isCompared ? undefined : await whyUntrusted({ checkpoint: previous.manifest.id, origin }, {
-        chain: layers,
-        inodeOf: (file) => storage.paths.inodeOf(file),
-        hasBitmap: (backup) => isUnbroken({ backup, checkpoint: since, files }),
-      }));
+      (isCompared ? undefined : await whyUntrusted(
+        { checkpoint: previous.manifest.id, origin },
+        {
+          chain: layers,
+          inodeOf: (file) => storage.paths.inodeOf(file),
+          hasBitmap: (backup) => isUnbroken({ backup, checkpoint: since, files }),
+        },
+      ));
     if (why !== undefined) return { why };
     const parent = {
       name: previous.name,

@@ -258,8 +258,11 @@ export function verify(backup: Backup): void {
     title: `Verify the backup of ${timeOf(backup)}`,
     action: "Verify",
     initial: { how: "read" },
-    fields:
-      () => [{ key: "how", label: "Method", options: [["read", "Compare checksums"], ["boot", "Boot it"]] }],
+    fields: () => [{
+      key: "how",
+      label: "Method",
+      options: [["read", "Compare checksums"], ["boot", "Boot it"]],
+    }],
     plan: ({ how }) =>
       how === "read"
         ? {

@@ -81,8 +81,7 @@ export function BackupTargets(): JSX.Element {
           {
             label: "Browse",
             may: "admin",
-            run: () =>
-              setParameter("target", name),
+            run: () => setParameter("target", name),
           },
           confirmed("Check", name, {
             call: call("POST /backup-targets/{name}/check", { name }),
@@ -96,8 +95,7 @@ export function BackupTargets(): JSX.Element {
           {
             label: "Edit",
             may: "admin",
-            run: () =>
-              edit(name),
+            run: () => edit(name),
           },
           { label: "Replace credentials", may: "admin", run: () => replaceLogin(name, url) },
           confirmed("Remove", `target ${name}`, {
@@ -152,12 +150,13 @@ function OffsiteBackups({ name: target, appendonly, url }: BackupTarget): JSX.El
         id={({ snapshot }) => snapshot}
         empty="No backups yet. Choose this target in a backup job."
         columns={[
-          ["VM", ({ vm, vmname }) =>
-            twoLines(vmname, cluster.vms.has(vm) ? "" : `${absence(vm)}, ${vm.slice(0, 8)}`)],
-          ["Taken", ({ taken }) =>
-            dateText(taken)],
-          ["Size", ({ size }) =>
-            amount(size)],
+          [
+            "VM",
+            ({ vm, vmname }) =>
+              twoLines(vmname, cluster.vms.has(vm) ? "" : `${absence(vm)}, ${vm.slice(0, 8)}`),
+          ],
+          ["Taken", ({ taken }) => dateText(taken)],
+          ["Size", ({ size }) => amount(size)],
           ["Job", ({ job }) => job],
           ["State", ({ state }) => state ?? ""],
           ["Writer", writerText],

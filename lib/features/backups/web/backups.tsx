@@ -141,16 +141,17 @@ function BackupsByVm(): JSX.Element {
         ? "Listing all backups takes a while. Each VM has its own under Restore points."
         : emptyText(value)}
       columns={[
-        ["VM", ({ name, latest: { vm }, backups }) =>
-          cluster.vms.has(vm) ? <a href={`/ui/vms/${vm}/backups`}>{name}</a> : twoLines(
-            <a href={`/ui/backups/list?vm=${vm}`}>{name}</a>,
-            `${capitalised(originOf(backups) ?? absence(vm))}, ${vm.slice(0, 8)}`,
-          )],
-        ["Latest", ({ latest }) =>
-          takenOf(latest)],
+        [
+          "VM",
+          ({ name, latest: { vm }, backups }) =>
+            cluster.vms.has(vm) ? <a href={`/ui/vms/${vm}/backups`}>{name}</a> : twoLines(
+              <a href={`/ui/backups/list?vm=${vm}`}>{name}</a>,
+              `${capitalised(originOf(backups) ?? absence(vm))}, ${vm.slice(0, 8)}`,
+            ),
+        ],
+        ["Latest", ({ latest }) => takenOf(latest)],
         [`Last ${TIMELINE_DAYS} days`, ({ backups }) => <Timeline backups={backups} />],
-        ["Kept", ({ backups }) =>
-          twoLines(counted(backups.length, "backup"), amount(usedMiB(backups)))],
+        ["Kept", ({ backups }) => twoLines(counted(backups.length, "backup"), amount(usedMiB(backups)))],
         [
           "State",
           ({ latest }) => (

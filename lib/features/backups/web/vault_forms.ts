@@ -25,10 +25,11 @@ export const ADD_SOURCE: Offer = {
   run: addSource,
 };
 
-const INTERVALS = [["every", "Pull every"], ["expect", "Alert after a silence of"], [
-  "test",
-  "Boot each VM every",
-]] as const;
+const INTERVALS = [
+  ["every", "Pull every"],
+  ["expect", "Alert after a silence of"],
+  ["test", "Boot each VM every"],
+] as const;
 
 type Texts =
   & ReturnType<typeof retentionValues>

@@ -36,23 +36,30 @@ export function Vaults(): JSX.Element {
         name={({ name }) => name}
         empty="No vault yet. A vault is another server that pulls this cluster's backups, and keeps them out of its reach."
         columns={[
-          ["Name", ({ name, source }) =>
-            twoLines(name, source ? `Source at ${source.address}` : "Pulls from this cluster")],
-          ["State", ({ state, error }) =>
-            twoLines(<Badge tone={TONES[state]} text={state} />, advised(error))],
-          ["Last pull", ({ pulled }) =>
-            pulled ? <Ago time={pulled} /> : "Never"],
+          [
+            "Name",
+            ({ name, source }) =>
+              twoLines(name, source ? `Source at ${source.address}` : "Pulls from this cluster"),
+          ],
+          [
+            "State",
+            ({ state, error }) => twoLines(<Badge tone={TONES[state]} text={state} />, advised(error)),
+          ],
+          ["Last pull", ({ pulled }) => pulled ? <Ago time={pulled} /> : "Never"],
           ["Holds", ({ vms, source }) => twoLines(counted(vms, "VM"), source && spaceText(source))],
-          !!value?.items.some(({ source }) => source) && ["Keeps", ({ source }) =>
-            source && twoLines(capitalised(keepText(source)), `VMs: ${selectionText(source)}`)],
+          !!value?.items.some(({ source }) => source) &&
+          [
+            "Keeps",
+            ({ source }) =>
+              source && twoLines(capitalised(keepText(source)), `VMs: ${selectionText(source)}`),
+          ],
         ]}
         actions={[INVITE_VAULT, ADD_SOURCE]}
         rowActions={({ name, source }) => [
           {
             label: "Show VMs",
             may: "admin",
-            run: () =>
-              setParameter("vault", name),
+            run: () => setParameter("vault", name),
           },
           confirmed("Pull", `from ${name}`, {
             may: !!source && "admin",

@@ -36,11 +36,14 @@ export async function runChecks(
   await checkFencing(api, results, hosts, plan.allHosts);
   if (api.cancelled.aborted) return;
   if (pools.every(({ working }) => working.length === 0)) {
-    return results.add({ check: "start", host: "", target: "" }, {
-      result: "failed",
-      detail: "No VM was tested",
-      remedy: "Select a host that is up and not in maintenance, and a pool that works there",
-    });
+    return results.add(
+      { check: "start", host: "", target: "" },
+      {
+        result: "failed",
+        detail: "No VM was tested",
+        remedy: "Select a host that is up and not in maintenance, and a pool that works there",
+      },
+    );
   }
 
   const cd = await results.attempt(

@@ -97,10 +97,15 @@ export function HighAvailability(): JSX.Element {
           ["VM", ({ uuid }) => <VmLink uuid={uuid} />],
           ["State", (vm) => stateOf(vm, "vm")],
           ["Host", ({ host }) => cluster.hostName(host)],
-          ["Restarts on", ({ policy }) =>
-            twoLines(policy.class === "home" ? "Its own host" : "Any host", `Priority ${policy.priority}`)],
-          ["Last restart", ({ restarted: last }) =>
-            last ? twoLines(<Ago time={last.at} />, advised(last.why)) : "Never"],
+          [
+            "Restarts on",
+            ({ policy }) =>
+              twoLines(policy.class === "home" ? "Its own host" : "Any host", `Priority ${policy.priority}`),
+          ],
+          [
+            "Last restart",
+            ({ restarted: last }) => last ? twoLines(<Ago time={last.at} />, advised(last.why)) : "Never",
+          ],
         ]}
         actions={freeze ? [{ ...FREEZE, label: "Change freeze" }, THAW] : [FREEZE]}
       >
@@ -122,17 +127,13 @@ export function HighAvailability(): JSX.Element {
         title="Hosts"
         rows={cluster.hostsByName}
         error={devices.error}
-        name={({ name }) =>
-          name}
-        id={({ uuid }) =>
-          uuid}
+        name={({ name }) => name}
+        id={({ uuid }) => uuid}
         empty=""
         columns={[
           ["Host", ({ uuid }) => <HostLink uuid={uuid} />],
           ["State", (host) => {
-            const judged = hosts?.find(({ uuid }) =>
-              uuid === host.uuid
-            );
+            const judged = hosts?.find(({ uuid }) => uuid === host.uuid);
             return judged ? stateOf(judged, "host") : <HostBadge host={host} />;
           }],
           !!devices.value && ["Fence device", (host) => deviceCell(deviceOf(host))],

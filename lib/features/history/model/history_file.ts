@@ -33,10 +33,12 @@ const DAYS: Ring = { minutes: 1_440, slots: 366 };
 export type Layout = readonly Ring[];
 const STANDARD_LAYOUT: Layout = [MINUTES, { minutes: 30, slots: 31 * 48 }, DAYS];
 /** The same ranges in less space. */
-export const COMPACT_LAYOUT: Layout = [MINUTES, { minutes: 30, slots: 8 * 48 }, {
-  minutes: 120,
-  slots: 31 * 12,
-}, DAYS];
+export const COMPACT_LAYOUT: Layout = [
+  MINUTES,
+  { minutes: 30, slots: 8 * 48 },
+  { minutes: 120, slots: 31 * 12 },
+  DAYS,
+];
 
 export function fileBytes(layout: Layout = STANDARD_LAYOUT): number {
   return HEADER_BYTES + SLOT_BYTES * layout.reduce((sum, { slots }) => sum + slots, 0);

@@ -160,17 +160,18 @@ function Devices({ host, facts }: Props & { readonly facts: HostFacts | undefine
       name={({ source, name }) => `${source} ${name}`}
       empty="None."
       columns={[
-        ["Device", ({ name, kind, source, id, driver }) =>
-          twoLines(name, [`${kind.toUpperCase()} ${source}`, id, driver].filter(Boolean).join(" · "))],
-        ["IOMMU group", ({ iommugroup }) =>
-          iommugroup ?? "–"],
+        [
+          "Device",
+          ({ name, kind, source, id, driver }) =>
+            twoLines(name, [`${kind.toUpperCase()} ${source}`, id, driver].filter(Boolean).join(" · ")),
+        ],
+        ["IOMMU group", ({ iommugroup }) => iommugroup ?? "–"],
         ["Passthrough", state],
       ]}
       rowActions={(device) => [{
         label: "Map",
         may: !device.problem && !mappingOf(device) && "admin",
-        run: () =>
-          addMapping(host.uuid, { device }),
+        run: () => addMapping(host.uuid, { device }),
       }]}
     />
   );

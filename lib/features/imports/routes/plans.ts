@@ -45,8 +45,10 @@ export function addPlanOperations(
     async ({ body, exchange }) =>
       respondJson(
         200,
-        await onStorage("list the VMs", (plans) =>
-          whileAwaited(exchange, (signal) => plans.survey(body, signal))),
+        await onStorage(
+          "list the VMs",
+          (plans) => whileAwaited(exchange, (signal) => plans.survey(body, signal)),
+        ),
       ),
   );
 

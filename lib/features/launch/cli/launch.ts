@@ -149,17 +149,20 @@ async function launch(
   const cluster = await context.cluster();
   await using tracker = await Tracker.start(context, cluster, [name]);
   let uuid = "";
-  const outcome = await carryOut({
-    ...request,
-    vm: { uuid, name },
-    title: `Launching ${name}`,
-    begun: "launching",
-    hasSteps: true,
-    done(result, warning) {
-      uuid = String(result);
-      return warning && `; ${warning}`;
+  const outcome = await carryOut(
+    {
+      ...request,
+      vm: { uuid, name },
+      title: `Launching ${name}`,
+      begun: "launching",
+      hasSteps: true,
+      done(result, warning) {
+        uuid = String(result);
+        return warning && `; ${warning}`;
+      },
     },
-  }, { context, cluster, tracker, noWait: isNoWait(input) });
+    { context, cluster, tracker, noWait: isNoWait(input) },
+  );
   const isUp = outcome.state === "completed" && !outcome.undone;
   const target = isUp ? await ifAnswered(cluster.call("GET /vms/{uuid}/tunnel/target", { uuid })) : undefined;
   const state = isUp ? `running${target ? ` at ${target.address}` : ""}` : "created";

@@ -114,15 +114,18 @@ export class LaunchImages {
     const { name, title, arch } = distribution;
     const published = await publishedImage(distribution, this.mirror, control.signal);
     const beganMs = performance.now();
-    await this.catalogue.add({ name, arch, ...published }, {
-      isOfficial: true,
-      signal: control.signal,
-      progress(done, total) {
-        if (done === total) return showWait(control, `the import of ${title}`);
-        const rate = 1_000 * done / Math.max(1, performance.now() - beganMs);
-        const timeleft = rate > 0 && total > done ? Math.round(1_000 * (total - done) / rate) : 0;
-        control.follow(() => ({ done, total, rate, timeleft }));
+    await this.catalogue.add(
+      { name, arch, ...published },
+      {
+        isOfficial: true,
+        signal: control.signal,
+        progress(done, total) {
+          if (done === total) return showWait(control, `the import of ${title}`);
+          const rate = 1_000 * done / Math.max(1, performance.now() - beganMs);
+          const timeleft = rate > 0 && total > done ? Math.round(1_000 * (total - done) / rate) : 0;
+          control.follow(() => ({ done, total, rate, timeleft }));
+        },
       },
-    });
+    );
   }
 }

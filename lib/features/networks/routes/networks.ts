@@ -186,11 +186,10 @@ export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrant
   });
 
   for (
-    const [method, id, rest] of [["post", "Create", ""], [
-      "put",
-      "Set",
-      ", or change the given fields",
-    ]] as const
+    const [method, id, rest] of [
+      ["post", "Create", ""],
+      ["put", "Set", ", or change the given fields"],
+    ] as const
   ) {
     routes.addChange({
       id: `Network${id}`,

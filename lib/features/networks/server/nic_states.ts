@@ -90,8 +90,8 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
     const remedy = sibling &&
       msg`run
         [virtx vm update ${mention.vm(vm.name, vm.uuid)} --net mac=${safe(mac)},firewall=${
-        safe(sibling.firewall?.join("+") ?? "")
-      }]`;
+          safe(sibling.firewall?.join("+") ?? "")
+        }]`;
     return described(
       "open",
       remedy

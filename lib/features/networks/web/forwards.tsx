@@ -31,13 +31,17 @@ export function Forwards(): JSX.Element {
       empty="No forwards yet. A forward publishes a port of a VM on an overlay at the hosts' addresses."
       columns={[
         ["Name", ({ name }) => name],
-        ["Port", ({ protocol, ports, listen }) =>
-          twoLines(`${protocol}:${ports}`, listen || "All host addresses")],
-        ["VM", ({ vm, vm_name }) =>
-          vm_name ? <VmLink uuid={vm} /> : absence(vm)],
+        [
+          "Port",
+          ({ protocol, ports, listen }) => twoLines(`${protocol}:${ports}`, listen || "All host addresses"),
+        ],
+        ["VM", ({ vm, vm_name }) => vm_name ? <VmLink uuid={vm} /> : absence(vm)],
         ["VM port", targetPorts],
-        ["Network", ({ network, addresses }) =>
-          twoLines(network, addresses.join(", ") || <Badge tone="warn" text="No NIC" />)],
+        [
+          "Network",
+          ({ network, addresses }) =>
+            twoLines(network, addresses.join(", ") || <Badge tone="warn" text="No NIC" />),
+        ],
         problems,
       ]}
       actions={[ADD_FORWARD]}
@@ -45,8 +49,7 @@ export function Forwards(): JSX.Element {
         {
           label: "Edit",
           may: mayChange(vm),
-          run: () =>
-            edit(name),
+          run: () => edit(name),
         },
         {
           ...confirmed("Delete", `port forward ${name}`, {

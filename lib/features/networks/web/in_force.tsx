@@ -114,8 +114,10 @@ function Nics(
         withVms && ["VM", ({ vm }) => <VmLink uuid={vm} />],
         ["MAC", ({ mac }) => mac],
         ["Network", ({ network, bridge }) => network || bridge],
-        ["Groups", ({ groups }) =>
-          groups.map(({ name, origin }) => `${name} (${origin})`).join(", ") || "None"],
+        [
+          "Groups",
+          ({ groups }) => groups.map(({ name, origin }) => `${name} (${origin})`).join(", ") || "None",
+        ],
         [
           "State",
           ({ state, problem }) => (

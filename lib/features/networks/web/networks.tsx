@@ -92,10 +92,11 @@ function Addresses({ name }: { readonly name: string }): JSX.Element {
       error={error}
       name={({ name, mac, addresses }) => `${name} ${mac} ${addresses}`}
       empty="No addresses are assigned."
-      columns={[["VM", ({ vm }) => <VmLink uuid={vm} />], ["MAC", ({ mac }) => mac], [
-        "Addresses",
-        ({ addresses }) => addresses.join(", "),
-      ]]}
+      columns={[
+        ["VM", ({ vm }) => <VmLink uuid={vm} />],
+        ["MAC", ({ mac }) => mac],
+        ["Addresses", ({ addresses }) => addresses.join(", ")],
+      ]}
     />
   );
 }

@@ -26,8 +26,11 @@ function adopt(vm: VmRow): void {
     title: `Adopt the NICs of ${name}`,
     action: "Adopt",
     initial: { guard: true as boolean },
-    fields:
-      () => [{ key: "guard", label: "Anti-spoofing", hint: "Turn it off for a guest that bridges others." }],
+    fields: () => [{
+      key: "guard",
+      label: "Anti-spoofing",
+      hint: "Turn it off for a guest that bridges others.",
+    }],
     plan: ({ guard }) => ({
       call: call("POST /vms/{uuid}/adopt-nics", { uuid, body: { guard } }),
       words: ["network", "adopt", ...vmWords([vm]), ...flags({ "no-guard": !guard })],

@@ -93,20 +93,24 @@ export function Notifications(): JSX.Element {
       empty="Nobody is notified of problems. Add a mail address or a webhook."
       columns={[
         ["Name", ({ name, url }) => twoLines(name, url)],
-        ["Recipients", ({ to, format, heartbeat }) =>
-          to.join(", ") || (heartbeat ? "Heartbeat" : format ? FORMATS[format] : "Webhook")],
-        ["Sends", ({ severity, only, except, remind, summary, heartbeat }) =>
-          heartbeat ? `A call every ${span(1_000 * heartbeat)}` : twoLines(
-            SEVERITIES[severity],
-            [
-              ...only,
-              ...except.map((code) =>
-                `not ${code}`
-              ),
-              ...remind ? [`reminders every ${span(1_000 * remind)}`] : [],
-              ...summary ? ["weekly summary"] : [],
-            ].join(", "),
-          )],
+        [
+          "Recipients",
+          ({ to, format, heartbeat }) =>
+            to.join(", ") || (heartbeat ? "Heartbeat" : format ? FORMATS[format] : "Webhook"),
+        ],
+        [
+          "Sends",
+          ({ severity, only, except, remind, summary, heartbeat }) =>
+            heartbeat ? `A call every ${span(1_000 * heartbeat)}` : twoLines(
+              SEVERITIES[severity],
+              [
+                ...only,
+                ...except.map((code) => `not ${code}`),
+                ...remind ? [`reminders every ${span(1_000 * remind)}`] : [],
+                ...summary ? ["weekly summary"] : [],
+              ].join(", "),
+            ),
+        ],
         problems,
       ]}
       actions={[ADD_NOTIFICATION]}
@@ -114,8 +118,7 @@ export function Notifications(): JSX.Element {
         {
           label: "Edit",
           may: "admin",
-          run: () =>
-            edit({ name, ...settings }),
+          run: () => edit({ name, ...settings }),
         },
         confirmed("Test", name, {
           call: call("POST /notify/targets/{name}/test", { name }),

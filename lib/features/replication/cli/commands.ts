@@ -320,10 +320,10 @@ export const VM_COMMANDS: readonly Command[] = [
       { name: "dry-run", summary: "Only list the selected VMs, and what they would lose" },
       { name: "check", summary: "Like --dry-run, but exit with 1 if a VM would be refused" },
     ],
-    examples: [{ command: "virtx vm switchover web1", summary: "Before maintenance of this site" }, {
-      command: "virtx vm switchover web1 --to munich --no-replica",
-      summary: "Move it there permanently",
-    }],
+    examples: [
+      { command: "virtx vm switchover web1", summary: "Before maintenance of this site" },
+      { command: "virtx vm switchover web1 --to munich --no-replica", summary: "Move it there permanently" },
+    ],
     load: change("switchover"),
   },
   {

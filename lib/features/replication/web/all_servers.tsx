@@ -31,12 +31,16 @@ export function AllServers(): JSX.Element {
         id={({ name, local }) => `${local} ${name}`}
         empty=""
         columns={[
-          ["Server", ({ name, local }) =>
-            twoLines(<Way server={name} local={local} text={name} />, local && "You are here")],
-          ["State", (server) =>
-            twoLines(<Health server={server} />, capitalised(server.error || server.incomplete))],
-          ["VMs", ({ vms, error }) =>
-            !error && vms.length],
+          [
+            "Server",
+            ({ name, local }) =>
+              twoLines(<Way server={name} local={local} text={name} />, local && "You are here"),
+          ],
+          [
+            "State",
+            (server) => twoLines(<Health server={server} />, capitalised(server.error || server.incomplete)),
+          ],
+          ["VMs", ({ vms, error }) => !error && vms.length],
         ]}
       >
         {servers?.length === 1 && (
@@ -63,18 +67,15 @@ export function AllServers(): JSX.Element {
                 />
               ),
             ],
-            ["Since", ([{ since }]) =>
-              `${age(since, Date.now())} ago`],
+            ["Since", ([{ since }]) => `${age(since, Date.now())} ago`],
           ]}
         />
       )}
       <List
         title="VMs"
         rows={servers && vmsOn(servers)}
-        name={({ name, server }) =>
-          `${name} on ${server}`}
-        id={({ uuid, server }) =>
-          `${server} ${uuid}`}
+        name={({ name, server }) => `${name} on ${server}`}
+        id={({ uuid, server }) => `${server} ${uuid}`}
         empty="None of these servers has a VM."
         columns={[
           [

@@ -306,8 +306,9 @@ export function remove({ uuid, name, role }: Replica): void {
     action: isHere ? "Delete" : "End replication",
     confirmWith: name,
     initial: { force: false },
-    fields:
-      () => [!isHere && { key: "force", label: "Also if the remote does not answer, or has promoted it" }],
+    fields: () => [
+      !isHere && { key: "force", label: "Also if the remote does not answer, or has promoted it" },
+    ],
     plan: ({ force }) => ({
       call: call("DELETE /replicas/{uuid}", { uuid, query: { force } }),
       words: ["replica", "delete", name, ...flags({ force, yes: true })],

@@ -33,21 +33,26 @@ export function Replicas(): JSX.Element {
       id={({ uuid }) => uuid}
       empty="No VM is replicated. Replicas are kept in another cluster, which you add under Remotes."
       columns={[
-        ["VM", ({ name, sourcestate }) =>
-          sourcestate === "stopped" ? twoLines(name, "Stopped at its source") : name],
-        ["Direction", (replica) =>
-          twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
+        [
+          "VM",
+          ({ name, sourcestate }) =>
+            sourcestate === "stopped" ? twoLines(name, "Stopped at its source") : name,
+        ],
+        ["Direction", (replica) => twoLines(directionOf(replica), `Every ${intervalText(replica.every)}`)],
         ["State", (replica) => twoLines(<State replica={replica} />, advised(noteOf(replica)))],
-        ["Data as of", ({ synced }) =>
-          synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium"))],
-        ["Verified", ({ verified }) =>
-          verified ? `${age(verified, Date.now())} ago` : "Never"],
-        !!value?.items.some(({ size }) =>
-          size > 0
-        ) && ["Size here", ({ size, points }) =>
-          size > 0 && twoLines(bytesText(size), counted(points.length, "point"))],
-        !!value?.items.some(({ losses }) => losses?.length) && ["If it moves", ({ losses = [] }) =>
-          advised(capitalised(losses.join("; ")))],
+        [
+          "Data as of",
+          ({ synced }) =>
+            synced > 0 && twoLines(`${age(synced, Date.now())} ago`, dateText(synced, "medium")),
+        ],
+        ["Verified", ({ verified }) => verified ? `${age(verified, Date.now())} ago` : "Never"],
+        !!value?.items.some(({ size }) => size > 0) &&
+        [
+          "Size here",
+          ({ size, points }) => size > 0 && twoLines(bytesText(size), counted(points.length, "point")),
+        ],
+        !!value?.items.some(({ losses }) => losses?.length) &&
+        ["If it moves", ({ losses = [] }) => advised(capitalised(losses.join("; ")))],
       ]}
       actions={[REPLICATE, REPLICATE_MATCHING]}
       rowActions={offersFor}

@@ -42,10 +42,12 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   if (input.flag("dry-run")) {
     const said = `would go to team ${name}`;
     if (isForPeople(options.format)) context.out.line(sanitize(`${nameList(vms)} ${said}`));
-    else {await printer.list(
+    else {
+      await printer.list(
         OUTCOME_VIEW,
         vms.map((vm) => ({ vm, said, operation: undefined, state: "unbegun" })),
-      );}
+      );
+    }
     return ExitCode.ok;
   }
   const question = sanitize(`Hand ${nameList(vms)} to team ${name}?`);

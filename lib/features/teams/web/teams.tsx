@@ -39,10 +39,11 @@ function Teams(): JSX.Element {
       empty="No teams yet. A team's members share its VMs, images and quota."
       columns={[
         ["Name", ({ name }) => name],
-        ["Members", ({ members }) =>
-          members.map(({ name }) => name).join(", ") || "None: invite them under Users"],
-        ["Scope", ({ scope }) =>
-          scopeWords(scope)],
+        [
+          "Members",
+          ({ members }) => members.map(({ name }) => name).join(", ") || "None: invite them under Users",
+        ],
+        ["Scope", ({ scope }) => scopeWords(scope)],
       ]}
       actions={[CREATE_TEAM]}
       rowActions={(team) => [

@@ -10,10 +10,11 @@ Deno.test("a VM of another tool runs again after it was deleted", async (t) => {
   const machineOf = async (uuid: string) => machineLines(await desk.must(`virsh dumpxml --inactive ${uuid}`));
 
   for (
-    const [name, flag] of [["topology-only", "--live"], ["instance-00000001", "--start"], [
-      "legacy",
-      "--start",
-    ]]
+    const [name, flag] of [
+      ["topology-only", "--live"],
+      ["instance-00000001", "--start"],
+      ["legacy", "--start"],
+    ]
   ) {
     await t.step(`${name}, restored with ${flag}`, async () => {
       const domain = FOREIGN_DOMAINS.find((one) => one.name === name) ?? assert.fail(name);

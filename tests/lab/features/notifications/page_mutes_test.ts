@@ -67,10 +67,10 @@ Deno.test("the web UI groups and mutes problems, and sets what a target gets", a
     await dialog.getByLabel("Send a summary each Monday").uncheck();
     await browser.inspect(page, "target-edit");
     await submit("Save");
-    assert.partialDeepStrictEqual((await api("GET /notify/targets")).items, [{ heartbeat: 300 }, {
-      remind: 0,
-      summary: false,
-    }]);
+    assert.partialDeepStrictEqual((await api("GET /notify/targets")).items, [
+      { heartbeat: 300 },
+      { remind: 0, summary: false },
+    ]);
   });
 
   await t.step("the weekly summary fits a phone", async () => {

@@ -29,8 +29,7 @@ resource "virtx_vm" "${label}" {
   ${more}
 }`;
 
-const site = (imageUrl: string, checksum: string) =>
-  `${REQUIRED_PROVIDERS}
+const site = (imageUrl: string, checksum: string) => `${REQUIRED_PROVIDERS}
 resource "virtx_image" "os" {
   name     = "os"
   from     = "${imageUrl}"

@@ -64,8 +64,7 @@ export async function readDisks(
 ): Promise<ReadonlyMap<string, string>> {
   // While a background task removes a bitmap, the header is inconsistent for a moment. A warning that lasts
   // is damage.
-  const read = (file: string) =>
-    `for try in {1..25}; do
+  const read = (file: string) => `for try in {1..25}; do
       qemu-img convert -U -O raw ${file} flat 2>warnings; test -s warnings || break; sleep 0.2
     done
     cat warnings >&2; echo $(stat -c %s flat) $(LC_ALL=C grep -abo 'm[0-9]*' flat)`;

@@ -54,8 +54,10 @@ async function linked(site: Site, isRunning: boolean, flags = ""): Promise<Subje
 async function adopted(site: Site, isRunning: boolean): Promise<Subject> {
   const name = newName("old");
   const vm = new Subject(site, crypto.randomUUID(), [emptyDisk(), emptyDisk()]);
-  const disk = (target: string, bus: string) =>
-    `<disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>
+  const disk = (
+    target: string,
+    bus: string,
+  ) => `<disk type='file' device='disk'><driver name='qemu' type='qcow2' cache='none'/>
       <source file='${LIBVIRT_IMAGES}/${name}-${target}.qcow2'/><target dev='${target}' bus='${bus}'/></disk>`;
   const xml = `<domain type='qemu'><name>${name}</name><uuid>${vm.uuid}</uuid><memory unit='MiB'>64</memory>
     <os><type arch='x86_64' machine='pc'>hvm</type></os><cpu mode='maximum'/><features><acpi/></features>

@@ -112,8 +112,9 @@ export class Subject {
   /** Asserts that images have its content. They are read again if a merge has replaced them meanwhile. */
   async requireIn(host: string, sourcesNow: () => Promise<readonly string[]>): Promise<void> {
     const sources = await sourcesNow();
-    const digest = (image: string) =>
-      `flat=$(mktemp); qemu-img convert -U -O raw ${image} $flat; echo $(wc -c <$flat) $(sha256sum <$flat)
+    const digest = (
+      image: string,
+    ) => `flat=$(mktemp); qemu-img convert -U -O raw ${image} $flat; echo $(wc -c <$flat) $(sha256sum <$flat)
       rm $flat`;
     try {
       const found = await Array.fromAsync(sources, (source) => this.site.onImage(host, source, digest));

@@ -106,10 +106,10 @@ Deno.test("a vault restores each day after its source has done its worst", async
       await sites.shiftClock(2, 20 * DAY_MS);
       assert.doesNotMatch(await vault.must(PULL), /pruned/);
       const all = await held();
-      assert.deepEqual([all.length, all.filter(({ doubt }) => !doubt).map(({ name }) => name)], [
-        KILLS.length + FLOOD,
-        days.map(({ name }) => name),
-      ]);
+      assert.deepEqual(
+        [all.length, all.filter(({ doubt }) => !doubt).map(({ name }) => name)],
+        [KILLS.length + FLOOD, days.map(({ name }) => name)],
+      );
       await vault.shows("virtx problem list -o json", /vault_backups_suspect[^]*erased or replaced/);
     },
   );

@@ -27,8 +27,10 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
     until(
       `${holds}`,
       () =>
-        api("GET /hosts/{uuid}/facts", { uuid }).then((facts) => holds(facts) ? facts : undefined, () =>
-          undefined),
+        api("GET /hosts/{uuid}/facts", { uuid }).then(
+          (facts) => holds(facts) ? facts : undefined,
+          () => undefined,
+        ),
       PATIENCE_MS,
       500,
     );

@@ -74,8 +74,10 @@ Deno.test(
           eventually(
             "HA",
             () =>
-              cluster.daemon(n).json("PUT", `/vms/${uuid}/ha`, { nowatchdog: true }).then(() => true, () =>
-                false),
+              cluster.daemon(n).json("PUT", `/vms/${uuid}/ha`, { nowatchdog: true }).then(
+                () => true,
+                () => false,
+              ),
           ),
       );
       for (const { uuid } of vms) {

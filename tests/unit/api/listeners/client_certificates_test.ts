@@ -51,10 +51,10 @@ async function scene() {
     ...{ url, ofHosts, withoutSetting, clientOf },
     /** Puts a certificate into the list, also one that the API would refuse. */
     register: (name: string, { cert }: ClientIdentity, role: Role = "operator") =>
-      signer.registerCertificate({ name, role, expires: Date.now() + HOUR_MS, by: "local" }, {
-        fingerprint: fingerprintOf(new X509Certificate(cert)),
-        validUntil: Infinity,
-      }),
+      signer.registerCertificate(
+        { name, role, expires: Date.now() + HOUR_MS, by: "local" },
+        { fingerprint: fingerprintOf(new X509Certificate(cert)), validUntil: Infinity },
+      ),
     /** Who a client is taken for, or the status. It asks twice: the second connection resumes the session. */
     async whoami(who?: ClientIdentity, headers: Record<string, string> = {}, at = url) {
       const client = clientOf(who);
@@ -227,11 +227,10 @@ Deno.test("after the host has got a new certificate, the same clients get in, an
   await host.register("ada", host.ada);
   await host.register("host", ofHost);
   host.tls.replace(credentials);
-  assert.deepEqual([await host.whoami(host.ada), await host.whoami(ofHost), await host.whoami()], [
-    "ada",
-    401,
-    401,
-  ]);
+  assert.deepEqual(
+    [await host.whoami(host.ada), await host.whoami(ofHost), await host.whoami()],
+    ["ada", 401, 401],
+  );
 });
 
 Deno.test("a certificate is registered once, until its own end at most, and only if it is fit", async () => {
@@ -255,11 +254,10 @@ Deno.test("a certificate is registered once, until its own end at most, and only
   const { cert } = await certified("ada", { by });
   const made = await register("ada", `A remark\r\n${cert.replaceAll("\n", "\r\n")}`);
   const x509 = new X509Certificate(cert);
-  assert.deepEqual([made.token, made.certificate, made.expires], [
-    undefined,
-    fingerprintOf(x509),
-    Date.parse(x509.validTo),
-  ]);
+  assert.deepEqual(
+    [made.token, made.certificate, made.expires],
+    [undefined, fingerprintOf(x509), Date.parse(x509.validTo)],
+  );
   await using other = await hosts.open({ name: "virt2" });
   await other.access.refresh();
   assert.deepEqual(other.access.holderOf(made.certificate), {

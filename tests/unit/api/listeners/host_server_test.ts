@@ -211,13 +211,16 @@ Deno.test("an answer waits for a client that does not read, and ends when the cl
   let made = 0;
   using scene = await Scene.start(() =>
     new Response(
-      new ReadableStream({
-        pull(controller) {
-          made++;
-          controller.enqueue(new Uint8Array(65_536));
+      new ReadableStream(
+        {
+          pull(controller) {
+            made++;
+            controller.enqueue(new Uint8Array(65_536));
+          },
+          cancel: () => cancelled.resolve(),
         },
-        cancel: () => cancelled.resolve(),
-      }, { highWaterMark: 0 }),
+        { highWaterMark: 0 },
+      ),
     )
   );
   const client = await scene.connect();

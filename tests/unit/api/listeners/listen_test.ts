@@ -45,9 +45,11 @@ async function held() {
 Deno.test("all addresses are served, and the ports that the system chose are told", async () => {
   await using dir = await TempDir.create();
   const path = dir.at("run/api.sock");
-  await using listeners = await Listeners.open(apiFixture().app, [LOCAL, { hostname: "::1", port: 0 }, {
-    path,
-  }]);
+  await using listeners = await Listeners.open(apiFixture().app, [
+    LOCAL,
+    { hostname: "::1", port: 0 },
+    { path },
+  ]);
   assert.equal(listeners.addresses.length, 3);
   for (const address of listeners.addresses) {
     using client = new ApiClient({ address });
@@ -74,10 +76,10 @@ Deno.test(
     await Deno.mkdir(dir.at("open"), { mode: 0o755 });
     const path = dir.at("open/api.sock");
     await using _listeners = await Listeners.open(apiFixture().app, [{ path, group: 65534 }]);
-    assert.deepEqual([(await Deno.stat(dir.at("open"))).gid, (await Deno.stat(path)).gid], [
-      Deno.gid(),
-      65534,
-    ]);
+    assert.deepEqual(
+      [(await Deno.stat(dir.at("open"))).gid, (await Deno.stat(path)).gid],
+      [Deno.gid(), 65534],
+    );
   },
 );
 

@@ -325,11 +325,10 @@ Deno.test("requests on the fast path are checked as well", async () => {
   inventory.putVm(vmInfo({ uuid, host: HERE }));
   const ask = async (headers: Record<string, string>) =>
     (await app.fetch(new Request(`http://virt1/vms/${uuid}/runstate`, { headers }), from())).status;
-  assert.deepEqual([await ask({}), await ask(bearer("garbage")), await ask(bearer("viewer"))], [
-    401,
-    401,
-    200,
-  ]);
+  assert.deepEqual(
+    [await ask({}), await ask(bearer("garbage")), await ask(bearer("viewer"))],
+    [401, 401, 200],
+  );
 });
 
 Deno.test("somebody without a token learns nothing of the hosts, and is nobody at other hosts as well", async () => {
@@ -418,10 +417,10 @@ Deno.test("the user of a client certificate is named to the next host, which nee
   await using others = await withTokens();
   const fingerprint = "ab".repeat(32);
   const expires = Date.now() + 3_600_000;
-  await tokens.access.registerCertificate({ name: "ada", role: "operator", expires, by: "local" }, {
-    fingerprint,
-    validUntil: expires,
-  });
+  await tokens.access.registerCertificate(
+    { name: "ada", role: "operator", expires, by: "local" },
+    { fingerprint, validUntil: expires },
+  );
   await using cluster = await ApiCluster.start(2, (at) => ({ access: (at === 0 ? tokens : others).access }), {
     secured: true,
   });

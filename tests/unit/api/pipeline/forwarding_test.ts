@@ -298,10 +298,10 @@ Deno.test("a dry run is passed on to a host of virtxd, and never to the prototyp
   ];
   for (const [method, path, sent] of requests) {
     const { status, detail } = await problem(await host.a.send(method, `${path}?dry_run=true`, sent));
-    assert.deepEqual([status, detail], [
-      501,
-      'Cannot ask host "virt2" what it would do: it runs openSUSE/virtx',
-    ]);
+    assert.deepEqual(
+      [status, detail],
+      [501, 'Cannot ask host "virt2" what it would do: it runs openSUSE/virtx'],
+    );
   }
   assert.deepEqual(asked, []);
   const peer = cluster.members.get(host.b.uuid)?.peer;

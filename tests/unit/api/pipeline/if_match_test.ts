@@ -59,9 +59,12 @@ Deno.test("the tag goes to the VM's host and back; what cannot heed it is not as
   cluster.gossip();
   const tag = (await a.send("GET", `/vms/${uuid}`)).headers.get("etag") ?? "";
   const put = (ifMatch: string) =>
-    a.send("PUT", `/vms/${uuid}`, { vmdef: BIGGER, deletestorage: false }, {
-      headers: { "if-match": ifMatch },
-    });
+    a.send(
+      "PUT",
+      `/vms/${uuid}`,
+      { vmdef: BIGGER, deletestorage: false },
+      { headers: { "if-match": ifMatch } },
+    );
   assert.equal((await put('"zzz"')).status, 412);
   assert.equal((await put(tag)).status, 204);
   const member = cluster.members.get(b.uuid);

@@ -61,10 +61,11 @@ Deno.test("signing in", async (t) => {
       createHash("sha256").update(attempt.verifier).digest("base64url"),
     );
     await grant({ nonce: asked.get("nonce"), ...claims });
-    return await send("POST /session/callback", {}, {
-      ...attempt,
-      query: query.replace("STATE", attempt.state),
-    });
+    return await send(
+      "POST /session/callback",
+      {},
+      { ...attempt, query: query.replace("STATE", attempt.state) },
+    );
   };
   const { text: token } = await access.createToken({
     name: "ann",

@@ -112,10 +112,14 @@ Deno.test("a star in a name stands for anything, and nothing else has a meaning"
     assert.ok(matches(name ?? "", pattern ?? ""), pattern);
   }
   for (
-    const [name, pattern] of [["aweb1", "web*"], ["axb", "a.b"], ["web", "we"], ["a\nb", "a.b"], [
-      "aba",
-      "ab*ba",
-    ], ["ba", "*a*b*"]]
+    const [name, pattern] of [
+      ["aweb1", "web*"],
+      ["axb", "a.b"],
+      ["web", "we"],
+      ["a\nb", "a.b"],
+      ["aba", "ab*ba"],
+      ["ba", "*a*b*"],
+    ]
   ) {
     assert.ok(!matches(name ?? "", pattern ?? ""), pattern);
   }

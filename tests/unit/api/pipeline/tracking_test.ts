@@ -201,16 +201,18 @@ Deno.test("Prefer passes to the host that does it, and its operation's id comes 
   await using cluster = await ApiCluster.start(2);
   const [a, b] = [cluster.host(0), cluster.host(1)];
   const open = gate(b);
-  const response = await a.send("POST", "/vms", { ...CREATE, host: b.uuid }, {
-    headers: { prefer: "respond-async", "x-virtx-operation": newIdOfHost(b.uuid) },
-  });
+  const response = await a.send(
+    "POST",
+    "/vms",
+    { ...CREATE, host: b.uuid },
+    { headers: { prefer: "respond-async", "x-virtx-operation": newIdOfHost(b.uuid) } },
+  );
   assert.equal(response.status, 202);
   const { id, host } = await response.json();
-  assert.deepEqual([id, host, response.headers.get("location")], [
-    operationOf(response),
-    b.uuid,
-    `/operations/${id}`,
-  ]);
+  assert.deepEqual(
+    [id, host, response.headers.get("location")],
+    [operationOf(response), b.uuid, `/operations/${id}`],
+  );
   open();
 });
 

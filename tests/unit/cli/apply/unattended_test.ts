@@ -89,9 +89,12 @@ Deno.test("apply, unattended", async (t) => {
     const headers = { authorization: `Bearer ${await signIn("red", "operator -l custom.team=red")}` };
     using red = new ApiClient({ address: daemon.url, authorities: daemon.authority.certificate });
     for (const name of ["busy", "red"]) {
-      await red.request("POST", `/stack-locks/${crypto.randomUUID()}?stack=${name}`, { client: "x" }, {
-        headers,
-      });
+      await red.request(
+        "POST",
+        `/stack-locks/${crypto.randomUUID()}?stack=${name}`,
+        { client: "x" },
+        { headers },
+      );
     }
     await converge([stack("busy")], "--lock-timeout 0s --prune --yes");
     await apply([stack("red")], "--lock-timeout 0s", 5);
@@ -144,9 +147,10 @@ Deno.test("apply, unattended", async (t) => {
   await t.step("fixed addresses come before assigned ones, and pass from VM to VM", async () => {
     await converge([...lan, at("auto"), at("a", 2), at("b", 3)]);
     await until("a=2 b=3 auto=4");
-    await refused([...lan, at("auto"), at("a", 4), at("b", 3)], [
-      /wants 10.62.0.4 of VM auto, which was assigned/,
-    ]);
+    await refused(
+      [...lan, at("auto"), at("a", 4), at("b", 3)],
+      [/wants 10.62.0.4 of VM auto, which was assigned/],
+    );
     await refused([stack("t"), at("x", 2)], [/wants 10.62.0.2 of VM a, which is not in these files/]);
     const { mac } = (await definition("a")).nets[0];
     assert.equal(await converge([...lan, at("auto"), at("a", 3), at("b", 2)]), "update vm/a, update vm/b");
@@ -169,12 +173,15 @@ Deno.test("apply, unattended", async (t) => {
       "create firewall/new, delete firewall/old",
     );
     await virtx("vm create --name guest --memory 64MiB --disk 1MiB --net lan,firewall=ssh");
-    await refused([stack("s"), at("a", 3)], [
-      /vm\/a: nets\[0\] needs network\/lan, which the files no longer declare/,
-      /network\/lan: it is used by guest, outside these files/,
-      /firewall\/ssh: it is used by guest/,
-      /firewall\/new: it filters a by role=web/,
-    ]);
+    await refused(
+      [stack("s"), at("a", 3)],
+      [
+        /vm\/a: nets\[0\] needs network\/lan, which the files no longer declare/,
+        /network\/lan: it is used by guest, outside these files/,
+        /firewall\/ssh: it is used by guest/,
+        /firewall\/new: it filters a by role=web/,
+      ],
+    );
   });
 
   await t.step("a pruned VM comes back with its disk, and is updated to its file", async () => {
@@ -255,10 +262,11 @@ Deno.test("apply, unattended", async (t) => {
 
   await t.step("other stacks are left alone, and what is ignored or not owned is named", async () => {
     const changed = [vm("db", "state: running"), group("ssh", "in: [any]")];
-    await refused([stack("other"), ...changed], [
-      /vm\/db: it belongs to stack "q"/,
-      /firewall\/ssh: it belongs to stack "s"/,
-    ], "");
+    await refused(
+      [stack("other"), ...changed],
+      [/vm\/db: it belongs to stack "q"/, /firewall\/ssh: it belongs to stack "s"/],
+      "",
+    );
     const single = await apply([vm("db", "cpus: 4"), group("ssh", "in: [any]")]);
     assert.equal(single.done, "update firewall/ssh, update vm/db");
     assert.match(

@@ -60,9 +60,12 @@ Deno.test("the server is chosen by flag, profile, variable and configuration, in
 Deno.test("with the credentials of a profile, servers are asked by TLS unless their address says otherwise", async () => {
   await using dir = await TempDir.create();
   const path = dir.at("config.toml");
-  const profiles = new Map([["lab/1", { servers: ["virt1", "http://virt2:8080"] }], ["home", {
-    servers: ["nas"],
-  }]]);
+  const profiles = new Map([
+    ["lab/1", { servers: ["virt1", "http://virt2:8080"] }],
+    ["home", {
+      servers: ["nas"],
+    }],
+  ]);
   await writeProfiles(path, { default: "lab/1", profiles });
   const credentials = { authorities: "PEM", token: "vxt_" };
   await writeCredentials(path, "lab/1", credentials);

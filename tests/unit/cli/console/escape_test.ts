@@ -4,10 +4,15 @@ import { parseEscape } from "../../../../lib/cli/console/escape.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 
 Deno.test("keys are written as virsh writes them", () => {
-  const keys = [["^]", 0x1d], ["^a", 1], ["^A", 1], ["^@", 0], ["^_", 0x1f], ["^?", 0x7f], [
-    "none",
-    undefined,
-  ]] as const;
+  const keys = [
+    ["^]", 0x1d],
+    ["^a", 1],
+    ["^A", 1],
+    ["^@", 0],
+    ["^_", 0x1f],
+    ["^?", 0x7f],
+    ["none", undefined],
+  ] as const;
   for (const [text, byte] of keys) assert.equal(parseEscape(text), byte, text);
 });
 

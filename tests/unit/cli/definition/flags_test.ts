@@ -64,10 +64,11 @@ Deno.test("more than 255 vCPUs are spread over sockets, unless a topology is giv
 Deno.test("--cdrom makes a drive, changes its medium, and empties it", () => {
   let def = definitionFromFlags(LEAST);
   for (
-    const [cdrom, path] of [["/vms/ds/a.iso", "/vms/ds/a.iso"], ["/vms/ds/b.iso", "/vms/ds/b.iso"], [
-      "none",
-      "",
-    ]] as const
+    const [cdrom, path] of [
+      ["/vms/ds/a.iso", "/vms/ds/a.iso"],
+      ["/vms/ds/b.iso", "/vms/ds/b.iso"],
+      ["none", ""],
+    ] as const
   ) {
     def = definitionFromFlags({ cdrom: [cdrom] }, def);
     assert.deepEqual(def.disks.map((disk) => [disk.path, disk.device]), [[path, 1]]);

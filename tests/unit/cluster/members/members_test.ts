@@ -81,10 +81,10 @@ Deno.test("each change is told once, with what was before", () => {
   assert.deepEqual(told(members.forget([virt1])), [["virt1 1", undefined]]);
   assert.equal(members.host(A), undefined);
   members.update([virt1]);
-  assert.deepEqual(told(members.replace([member("virt2", B)])), [["virt1 1", undefined], [
-    undefined,
-    "virt2 1",
-  ]]);
+  assert.deepEqual(told(members.replace([member("virt2", B)])), [
+    ["virt1 1", undefined],
+    [undefined, "virt2 1"],
+  ]);
 });
 
 Deno.test("the first of two live members with the same UUID stays, and the other is refused with one error", () => {
@@ -174,15 +174,15 @@ Deno.test("a secured host announces its port for other hosts, and the end of tha
       tags: new Map(Object.entries(ownTags("host", A, { apiPort: 80, hostPort, version: "1" }, undefined))),
     });
   members.replace([running(8443)]);
-  assert.deepEqual([
-    members.host(A)?.peer.hostPort,
-    members.host(A)?.peer.capabilities.has("signed_definitions"),
-  ], [8443, true]);
+  assert.deepEqual(
+    [members.host(A)?.peer.hostPort, members.host(A)?.peer.capabilities.has("signed_definitions")],
+    [8443, true],
+  );
   assert.deepEqual(members.update([running(undefined)]).map(({ uuid }) => uuid), [A]);
-  assert.deepEqual([
-    members.host(A)?.peer.hostPort,
-    members.host(A)?.peer.capabilities.has("signed_definitions"),
-  ], [undefined, false]);
+  assert.deepEqual(
+    [members.host(A)?.peer.hostPort, members.host(A)?.peer.capabilities.has("signed_definitions")],
+    [undefined, false],
+  );
 });
 
 Deno.test("the host with the cluster's authority is known by a tag", () => {

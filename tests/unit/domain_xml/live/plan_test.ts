@@ -10,8 +10,8 @@ function domain(
 ): string {
   return `<domain type='kvm' ${id}><name>web1</name><memory unit='MiB'>${mib}</memory>
     <currentMemory unit='MiB'>${current}</currentMemory>${top}<devices>${
-    disk("os", "vda")
-  }${devices}</devices></domain>`;
+      disk("os", "vda")
+    }${devices}</devices></domain>`;
 }
 interface Options {
   top?: string;

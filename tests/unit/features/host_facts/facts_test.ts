@@ -60,11 +60,10 @@ Deno.test("a server's hardware is read from sysfs", async (t) => {
 
   await t.step("NICs are listed without loopback, taps and link-local addresses", async () => {
     const link = { flags: ["UP", "LOWER_UP"], mtu: 9000 };
-    const addresses = [{ local: "192.0.2.1", prefixlen: 24, scope: "global" }, {
-      local: "fe80::1",
-      prefixlen: 64,
-      scope: "link",
-    }];
+    const addresses = [
+      { local: "192.0.2.1", prefixlen: 24, scope: "global" },
+      { local: "fe80::1", prefixlen: 64, scope: "link" },
+    ];
     const loopback = (await listInterfaces()).find(({ ifname }) => ifname === "lo") ?? assert.fail();
     const nics = await readNics(sysfs, [
       loopback,
@@ -102,10 +101,10 @@ Deno.test("a source that hangs or fails costs only its field, and is not started
   await read();
   const { kernel, unknown } = await read();
   assert.deepEqual([kernel, starts], ["6.1", 1]);
-  assert.deepEqual(unknown, [{ field: "libvirt", reason: "it is down" }, {
-    field: "qemu",
-    reason: "the query timed out",
-  }]);
+  assert.deepEqual(unknown, [
+    { field: "libvirt", reason: "it is down" },
+    { field: "qemu", reason: "the query timed out" },
+  ]);
 });
 
 Deno.test("a VM is outdated if its own emulator was replaced or removed since it started", async () => {

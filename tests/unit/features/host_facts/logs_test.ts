@@ -60,11 +60,10 @@ Deno.test("a QEMU log continues its rotated file, in whole lines within the limi
   assert.equal(await read(100), "");
   await Deno.writeTextFile(`${logs.path}/web.log.0`, "one\ntwo\n");
   await Deno.writeTextFile(`${logs.path}/web.log`, "three\nfour\n");
-  assert.deepEqual([await read(100), await read(17), await read(8)], [
-    "one\ntwo\nthree\nfour\n",
-    "two\nthree\nfour\n",
-    "four\n",
-  ]);
+  assert.deepEqual(
+    [await read(100), await read(17), await read(8)],
+    ["one\ntwo\nthree\nfour\n", "two\nthree\nfour\n", "four\n"],
+  );
 });
 
 Deno.test("an argument of QEMU is redacted over all its lines", () => {

@@ -116,8 +116,9 @@ Deno.test("a vTPM, which gives a VM a key but leaves its disks plain, is no obst
 Deno.test("a survey of vSphere proposes autostart, custom attributes and mappings", () => {
   const pci = (backing: string) =>
     `<d xsi:type="VirtualPCIPassthrough"><key>9</key><backing>${backing}</backing></d>`;
-  const autostart = (isEnabled: boolean) =>
-    `<propSet><name>config.autoStart</name><val><defaults><enabled>${isEnabled}</enabled></defaults><powerInfo>
+  const autostart = (
+    isEnabled: boolean,
+  ) => `<propSet><name>config.autoStart</name><val><defaults><enabled>${isEnabled}</enabled></defaults><powerInfo>
     <key>vm</key><startOrder>2</startOrder><startDelay>-1</startDelay><startAction>powerOn</startAction>
     </powerInfo></val></propSet>`;
   const read = (isEnabled: boolean) =>
@@ -175,15 +176,18 @@ Deno.test("licenceOf knows free, expired and unreadable licences", () => {
     );
     return licenceOf(readXml(`<l><editionKey>${edition}</editionKey>${properties.join("")}</l>`, "l"), now);
   };
-  assert.deepEqual([
-    read("esx.hypervisor.cpuPackageCoreLimited"),
-    read("esxBasic"),
-    read("esx.vsphere.core", { expirationDate: "2026-05-31T00:00:00Z" }),
-    read("eval", { expirationHours: "0", expirationMinutes: "0" }),
-    read("eval", { expirationHours: "0", expirationMinutes: "30" }),
-    read("esx.vsphere.core", { expirationDate: "2026-06-02T00:00:00Z" }),
-    read(""),
-  ], ["free", "free", "expired", "expired", "valid", "valid", "unknown"]);
+  assert.deepEqual(
+    [
+      read("esx.hypervisor.cpuPackageCoreLimited"),
+      read("esxBasic"),
+      read("esx.vsphere.core", { expirationDate: "2026-05-31T00:00:00Z" }),
+      read("eval", { expirationHours: "0", expirationMinutes: "0" }),
+      read("eval", { expirationHours: "0", expirationMinutes: "30" }),
+      read("esx.vsphere.core", { expirationDate: "2026-06-02T00:00:00Z" }),
+      read(""),
+    ],
+    ["free", "free", "expired", "expired", "valid", "valid", "unknown"],
+  );
 });
 
 Deno.test("a plan file keeps the proposed settings, and one with too many VMs is not parsed", () => {
@@ -224,9 +228,10 @@ Deno.test("a plan file keeps any names that a source has", async () => {
         printPlan({ source: "https://vc", datastores: [{ name, mount: "" }], vms: [vm] }),
         "",
       );
-      assert.deepEqual([plan.vms, Object.keys(plan.datastores), plan.networks], [[{ id, name, skip: true }], [
-        name,
-      ], {}]);
+      assert.deepEqual(
+        [plan.vms, Object.keys(plan.datastores), plan.networks],
+        [[{ id, name, skip: true }], [name], {}],
+      );
     }),
     RUNS,
   );

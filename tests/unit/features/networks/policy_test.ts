@@ -71,11 +71,10 @@ Deno.test("any bytes can be rejected, and a rejection is never answered", async 
         if (!answer) return;
         answered++;
         const reply = parsePacket(answer) ?? assert.fail();
-        assert.deepEqual([reply.source, reply.destination, reply.payloadBytes], [
-          packet.destination,
-          packet.source,
-          reply.payload.length,
-        ]);
+        assert.deepEqual(
+          [reply.source, reply.destination, reply.payloadBytes],
+          [packet.destination, packet.source, reply.payload.length],
+        );
         assert.equal(rejectionOf(reply), undefined);
       },
     ),

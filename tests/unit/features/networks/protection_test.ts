@@ -36,11 +36,14 @@ function setUp({ rules, group = "db", tags = ["role=db"], ...more }: Cluster): [
   const lists = { rules: all?.filter(({ action }) => !action), deny: all?.filter(({ action }) => action) };
   const name = more.bridge ?? `vtx.${lan.name}`;
   const nets = [{ name, nettype: NetType.bridge, model: NetModel.virtio, mac: "52:54:00:00:00:01" }];
-  return [{ ...SMALL_VMDEF, nets, custom: [{ name: "role", value: "db" }] }, {
-    networks: new Map([[lan.name, lan]]),
-    groups: new Map(all && [[group, FirewallSchema.parse({ name: group, tags, ...lists })]]),
-    sets: new Map(more.office && [["office", { name: "office", addresses: more.office }]]),
-  }];
+  return [
+    { ...SMALL_VMDEF, nets, custom: [{ name: "role", value: "db" }] },
+    {
+      networks: new Map([[lan.name, lan]]),
+      groups: new Map(all && [[group, FirewallSchema.parse({ name: group, tags, ...lists })]]),
+      sets: new Map(more.office && [["office", { name: "office", addresses: more.office }]]),
+    },
+  ];
 }
 
 function compare(source: Cluster, target: Cluster): string {
@@ -104,14 +107,21 @@ Deno.test("protection: the comparison of random filters agrees with trying every
   const anyFilter = (): Filter => ({
     otherwise: pick("allow", "drop", "drop"),
     rules: Array.from({ length: pick(0, 1, 2, 4) }, () => ({
-      ...pick<Filter["rules"][number]>({ protocol: "any" }, {
-        protocol: "tcp",
-        ports: pick([], ["1"], ["1-2"]),
-      }),
+      ...pick<Filter["rules"][number]>(
+        { protocol: "any" },
+        { protocol: "tcp", ports: pick([], ["1"], ["1-2"]) },
+      ),
       action: pick(undefined, "drop" as const),
-      peers: pick(undefined, [], ["10.0.0.0/31"], ["10.0.0.0"], ["10.0.0.1"], ["::/0"], ["tag:a="], [
-        "tag:b=",
-      ]),
+      peers: pick(
+        undefined,
+        [],
+        ["10.0.0.0/31"],
+        ["10.0.0.0"],
+        ["10.0.0.1"],
+        ["::/0"],
+        ["tag:a="],
+        ["tag:b="],
+      ),
     })),
   });
   const packets = ["1", "2", "3", undefined].flatMap((port) =>

@@ -88,9 +88,14 @@ Deno.test("no text with syntax in it gets into a plan", async () => {
       const spoilt = (text: string): string => text.slice(0, at) + mark + text.slice(at);
       const [name, v4, v6] = [spoilt("lan"), spoilt("10.0.0.0/8"), spoilt("fd00::1")];
       for (
-        const part of [{ name }, { uplink: name }, { subnet: v4 }, { subnet6: v6 }, { dns: [v6] }, {
-          reach: [v4],
-        }]
+        const part of [
+          { name },
+          { uplink: name },
+          { subnet: v4 },
+          { subnet6: v6 },
+          { dns: [v6] },
+          { reach: [v4] },
+        ]
       ) {
         assert.ok(!NetworkSchema.safeParse({ ...lan, ...part }).success, JSON.stringify(part));
       }
@@ -163,12 +168,10 @@ Deno.test("cloud-init gets static addresses where there is no DHCP", () => {
     nameservers: { addresses: ["10.1.0.2"] },
     mtu: 1_500,
   });
-  assert.deepEqual([eth1.match, eth1.dhcp4, eth1.dhcp6, eth1.mtu], [
-    { macaddress: other },
-    true,
-    true,
-    1_450,
-  ]);
+  assert.deepEqual(
+    [eth1.match, eth1.dhcp4, eth1.dhcp6, eth1.mtu],
+    [{ macaddress: other }, true, true, 1_450],
+  );
 });
 
 Deno.test("a guest is a new cloud-init instance only if it has no other way to learn a new address", async () => {

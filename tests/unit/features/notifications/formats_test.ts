@@ -41,11 +41,10 @@ Deno.test("Teams gets an Adaptive Card of less than 28 KB", () => {
   const { type, attachments: [{ contentType, content }] } = JSON.parse(
     contentFor("teams", BURST, "virt1").body,
   );
-  assert.deepEqual([type, contentType, content.type], [
-    "message",
-    "application/vnd.microsoft.card.adaptive",
-    "AdaptiveCard",
-  ]);
+  assert.deepEqual(
+    [type, contentType, content.type],
+    ["message", "application/vnd.microsoft.card.adaptive", "AdaptiveCard"],
+  );
   assert.deepEqual(content.body[0].inlines, [{
     type: "TextRun",
     text: `CRITICAL x: vm ${NAME}`,

@@ -77,11 +77,10 @@ Deno.test("a mute holds back reminders until it expires, but not the end", async
 });
 
 for (
-  const [what, key, severity] of [["a higher severity", "a", "critical"], [
-    "a new cause",
-    "b",
-    "warning",
-  ]] as const
+  const [what, key, severity] of [
+    ["a higher severity", "a", "critical"],
+    ["a new cause", "b", "warning"],
+  ] as const
 ) {
   Deno.test(`a mute ends with ${what}`, async () => {
     const scene = new Scene(1, MAIL);
@@ -98,10 +97,15 @@ for (
 
 Deno.test("an expiring token is mailed although it is advice, unless the filter says otherwise", async () => {
   for (
-    const [filter, count] of [[MAIL, 1], [{}, 0], [{ ...MAIL, severity: "critical" }, 0], [{
-      ...MAIL,
-      except: ["token_*"],
-    }, 0]] as const
+    const [filter, count] of [
+      [MAIL, 1],
+      [{}, 0],
+      [{ ...MAIL, severity: "critical" }, 0],
+      [{
+        ...MAIL,
+        except: ["token_*"],
+      }, 0],
+    ] as const
   ) {
     const scene = new Scene(1, filter);
     scene.at(0).health.report("token", { code: "token_expiring", reason: "" });

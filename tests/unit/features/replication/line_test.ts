@@ -43,11 +43,10 @@ Deno.test("pieces arrive whole, however they are cut into requests and compresse
     fc.integer({ min: 1, max: MIB }),
     fc.boolean(),
     (cut, wantedBytes, compresses) => {
-      const rest: Piece[] = [{ offset: 0, length: cut, action: "send" }, {
-        offset: cut,
-        length: source.length - cut,
-        action: "send",
-      }];
+      const rest: Piece[] = [
+        { offset: 0, length: cut, action: "send" },
+        { offset: cut, length: source.length - cut, action: "send" },
+      ];
       const copy = new Uint8Array(source.length);
       while (rest.length > 0) {
         const body = new RequestBody(new Uint8Array(BODY_MAX_BYTES), compresses);
@@ -91,10 +90,13 @@ Deno.test("requests follow the speed of the line, and only a fast one goes uncom
     }
     return [Math.round(bytes / 1_024), speed.isFast];
   };
-  assert.deepEqual([2, 100, 1_000, 2, 0.1].map(settledAt), [[488, false], [4_112, false], [4_112, true], [
-    488,
-    false,
-  ], [64, false]]);
+  assert.deepEqual([2, 100, 1_000, 2, 0.1].map(settledAt), [
+    [488, false],
+    [4_112, false],
+    [4_112, true],
+    [488, false],
+    [64, false],
+  ]);
 });
 
 Deno.test("a fast line is still known as fast in the next cycle", () => {

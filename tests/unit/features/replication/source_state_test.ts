@@ -36,11 +36,10 @@ Deno.test("a lost site's VMs start as last reported, and those that were stopped
 
 Deno.test("a site is promoted without its deleted VMs, even if a deletion was never reported", () => {
   for (const sourcestate of ["deleted", undefined]) {
-    const replicas = [{ uuid: "old", name: "web", synced: 1, sourcestate }, {
-      uuid: "new",
-      name: "web",
-      synced: 2,
-    }];
+    const replicas = [
+      { uuid: "old", name: "web", synced: 1, sourcestate },
+      { uuid: "new", name: "web", synced: 2 },
+    ];
     const { promoted, notes, isComplete } = planSitePromotion(replicas as Replica[]);
     assert.deepEqual(promoted.map(({ uuid }) => uuid), ["new"]);
     assert.match(notes.join(), /^web \(old\) is left out/);

@@ -46,9 +46,10 @@ Deno.test("a verification is due monthly, and at once if there never was one", (
 
 Deno.test("an unfinished transfer keeps both checkpoints, and means nothing without its record", () => {
   const checkpoints = { old: { a: "file" }, since: { a: "file" }, until: { a: "file" } };
-  const tracking = neededFor({ checkpoints, transfers: { cut: { a: { since: "since", until: "until" } } } }, {
-    a: "cut",
-  });
+  const tracking = neededFor(
+    { checkpoints, transfers: { cut: { a: { since: "since", until: "until" } } } },
+    { a: "cut" },
+  );
   assert.deepEqual(Object.keys(tracking.checkpoints), ["since", "until"]);
   assert.equal(copyBase(tracking, "a", "cut", false).newerData?.until, "until");
   assert.equal(copyBase({ checkpoints }, "a", "cut", true).origin, undefined);
@@ -61,9 +62,10 @@ Deno.test("scans in slices find each wrong cluster once, except those that a bit
   const file = `${directory}/disk.qcow2`;
   const replica = new Uint8Array(9 * KIB * KIB + 512);
   await must(["qemu-img", "create", "-q", "-f", "qcow2", file, String(replica.length)]);
-  await using image = await new Images(`${directory}/sockets`).open({ file, format: "qcow2" }, {
-    access: "peek",
-  });
+  await using image = await new Images(`${directory}/sockets`).open(
+    { file, format: "qcow2" },
+    { access: "peek" },
+  );
   for (const offset of [0, 64 * KIB, 4_096 * KIB - 1, 4_096 * KIB, replica.length - 1]) replica[offset] = 1;
   async function* pieces(offset: number, end: number): AsyncGenerator<Piece> {
     yield* piecesOf({ offset, length: end - offset }, "fill");

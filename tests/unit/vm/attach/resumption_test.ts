@@ -20,10 +20,10 @@ Deno.test("a guest on NFS that is paused again is told of locks that its server 
 
 Deno.test("storage that blocks QEMU's monitor is named as the cause, before and after the resume", async () => {
   for (
-    const [answers, message] of [[0, /^Cannot resume: its disk vda has not/], [
-      1,
-      /not paused any more, but its disk vda/,
-    ]] as const
+    const [answers, message] of [
+      [0, /^Cannot resume: its disk vda has not/],
+      [1, /not paused any more, but its disk vda/],
+    ] as const
   ) {
     let asked = 0;
     const hypervisor = {

@@ -126,10 +126,13 @@ Deno.test("a VM comes back from its OVA with its data, and an export replaces no
   await vms.exportOva(vm, { path: ova });
   await assert.rejects(vms.exportOva(vm, { path: ova }), /that file already exists/);
   const { vmdef, warnings } = await vms.readOva(ova);
-  assert.deepEqual([vmdef.name, vmdef.memory.total, vmdef.osdisk.size, warnings], ["web", 128, 4, [
-    "not imported: device addresses and any virsh edits; an admin's --trust keeps them",
-    "not imported: UUID, which its original has in this cluster",
-  ]]);
+  assert.deepEqual(
+    [vmdef.name, vmdef.memory.total, vmdef.osdisk.size, warnings],
+    ["web", 128, 4, [
+      "not imported: device addresses and any virsh edits; an admin's --trust keeps them",
+      "not imported: UUID, which its original has in this cluster",
+    ]],
+  );
   const imported = await vms.create({ vmdef: { ...vmdef, name: "two" }, host: "", ova });
   await scene.has(imported, vmdef.osdisk.path);
 });

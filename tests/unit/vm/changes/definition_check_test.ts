@@ -223,9 +223,12 @@ Deno.test("a name that another VM of the cluster has is refused, and given to a 
       message_fields: { subjects },
     };
     const refused = await failure(vms.create({ vmdef, host: "" }));
-    assert.partialDeepStrictEqual([refused.kind, refused.issues.length, refused.issues], ["duplicate", 1, [
-      issue,
-    ]]);
+    assert.partialDeepStrictEqual(
+      [refused.kind, refused.issues.length, refused.issues],
+      ["duplicate", 1, [
+        issue,
+      ]],
+    );
     assert.deepEqual((await vms.checkCreate({ vmdef, host: "" })).obstacles, refused.issues);
     assert.ok((await vms.checkCreate({ vmdef, host: "", duplicateName: true })).fits);
   }

@@ -56,12 +56,10 @@ Deno.test("a deleted VM comes back with its definition and disks, and is then li
   await vms.delete(uuid, { deletestorage: true });
   const deleted = deletedOf(host);
   const [entry] = await deleted.list();
-  assert.deepEqual([entry?.vm, entry?.name, entry?.host, entry?.definition], [
-    uuid,
-    "web",
-    host.host.monitor.uuid,
-    true,
-  ]);
+  assert.deepEqual(
+    [entry?.vm, entry?.name, entry?.host, entry?.definition],
+    [uuid, "web", host.host.monitor.uuid, true],
+  );
   assert.deepEqual(entry?.custom, custom);
   assert.ok((entry?.until ?? 0) > (entry?.deleted ?? 0));
 
@@ -105,10 +103,10 @@ Deno.test("files that somebody took out of the trash are reported when the other
 
   await vms.update(uuid, { vmdef: WEB, deletestorage: true });
   const restored = await deleted.restore(await lose(1));
-  assert.deepEqual([restored.files.length, restored.warnings], [
-    1,
-    ["the trash does not have /vms/ds/web/more.raw any more"],
-  ]);
+  assert.deepEqual(
+    [restored.files.length, restored.warnings],
+    [1, ["the trash does not have /vms/ds/web/more.raw any more"]],
+  );
 
   await vms.delete(uuid, { deletestorage: true });
   const id = await lose(0);

@@ -65,10 +65,12 @@ Deno.test("an image that is named like a raw file is attached with a warning, an
   const uuid = await vms.create({ vmdef: WEB, host: "" });
   const { def } = await vms.get(uuid);
   for (
-    const [format, name] of [["qcow2", "qcow2"], ["vmdk", "VMDK"], ["vpc", "VHD"], [
-      "raw",
-      undefined,
-    ]] as const
+    const [format, name] of [
+      ["qcow2", "qcow2"],
+      ["vmdk", "VMDK"],
+      ["vpc", "VHD"],
+      ["raw", undefined],
+    ] as const
   ) {
     const path = `/vms/ds/${format}.raw`;
     await run("qemu-img", "create", "-q", "-f", format, shared.at(path), "1M");

@@ -80,8 +80,9 @@ Deno.test("a domain of libvirt's is adopted as it is: recorded with its disks, a
 Deno.test("an update leaves alone what virtxd would not give a new VM", async () => {
   await using host = await withDisk();
   const { hypervisor, monitor } = host.host;
-  const nvme = (slot: number) =>
-    `<disk type='nvme'><source type='pci' namespace='1'><address bus='1' slot='${slot}'/></source>
+  const nvme = (
+    slot: number,
+  ) => `<disk type='nvme'><source type='pci' namespace='1'><address bus='1' slot='${slot}'/></source>
     <target dev='vdb${"abcdefghijklmnopqrstuvwxyz"[slot]}' bus='virtio'/><serial>s${slot}</serial></disk>`;
   const again = `<disk type='file'><driver name='qemu' type='raw' cache='writeback'/><source file='${DISK}'/>
     <target dev='sdc' bus='scsi'/><readonly/></disk>`;

@@ -29,9 +29,12 @@ Deno.test("a lost key keeps down only a guest that has yet to get its user-data"
   const xml = withUserData(fixture, { id: "hidden:1", content: "e30=" });
   const warnings: string[] = [];
   const boot = (xml: string): Promise<unknown> =>
-    userDataToBoot({ seal: lost, unseal: lost }, { uuid: "a", xml }, { cloud_init: [] }, {
-      warn: (text) => void warnings.push(String(text)),
-    });
+    userDataToBoot(
+      { seal: lost, unseal: lost },
+      { uuid: "a", xml },
+      { cloud_init: [] },
+      { warn: (text) => void warnings.push(String(text)) },
+    );
   await assert.rejects(boot(xml), /Cannot start .* with its user-data .*no key/);
   const { instance } = await planSeed("a", showDomain("a", xml).def, undefined, []);
   assert.ok(instance);

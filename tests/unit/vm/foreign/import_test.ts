@@ -163,10 +163,10 @@ Deno.test("a VMX keeps its UUID while that is free, and a VM for ARM is refused"
   await write(`uuid.bios = "${PROXMOX_UUID}"`);
   assert.equal(await imported(host, "in/a.vmx", "mail"), PROXMOX_UUID);
   const { uuid, warnings } = await host.vms.readOva("/vms/ds/in/a.vmx");
-  assert.deepEqual([uuid, warnings[1]], [
-    undefined,
-    "not imported: UUID, which another VM has in this cluster",
-  ]);
+  assert.deepEqual(
+    [uuid, warnings[1]],
+    [undefined, "not imported: UUID, which another VM has in this cluster"],
+  );
   const parts = vma("arch: aarch64\nscsi0: a", { "drive-scsi0": new Uint8Array(4_096) });
   await Deno.writeFile(host.shared.at("/vms/ds/arm.vma"), Buffer.concat(parts));
   await assert.rejects(host.vms.readOva("/vms/ds/arm.vma"), /it is a VM for aarch64, and this host is/);

@@ -138,10 +138,10 @@ Deno.test("UEFI variables arrive with the Secure Boot state that they have", asy
       const variables = present(readVariables(flash));
       assert.equal(flash.length, 540_672);
       assert.deepEqual(variables.find(({ name }) => name === "Boot0009")?.data, present(ENTRY[0]).data);
-      assert.deepEqual([vmdef.secure_boot ?? false, keyDatabase(variables, "PK").length > 0], [
-        isSecure,
-        isSecure,
-      ]);
+      assert.deepEqual(
+        [vmdef.secure_boot ?? false, keyDatabase(variables, "PK").length > 0],
+        [isSecure, isSecure],
+      );
       assert.doesNotMatch(warnings, /UEFI/);
     }
   }

@@ -84,12 +84,10 @@ Deno.test("a .vmx file is read", () => {
 Deno.test("a Proxmox configuration is read without its snapshots", () => {
   const vm = readProxmox(PROXMOX, ["drive-scsi0", "drive-virtio1"]);
   const { def, disks, nics, uuid } = vm;
-  assert.deepEqual([def.memory?.total, def.description, def.smbios?.serial, uuid], [
-    128,
-    "mail: old",
-    "AB",
-    PROXMOX_UUID,
-  ]);
+  assert.deepEqual(
+    [def.memory?.total, def.description, def.smbios?.serial, uuid],
+    [128, "mail: old", "AB", PROXMOX_UUID],
+  );
   assert.deepEqual(disks, [
     { file: "drive-virtio1", declaredBytes: 1 << 20, bus: DiskBus.virtioBlk },
     {
@@ -127,8 +125,8 @@ Deno.test("OVF: whatever was not read is listed, unless it is off or does not ma
     ${item(15, 8, { ElementName: "CD", HostResource: "ovf:/file/cd", AutomaticAllocation: false })}
     ${item(15, 9, { ElementName: "empty", AutomaticAllocation: false })}
     ${item(3, 1, { Limit: 5 }, 'ovf:configuration="s"')}${
-    item(3, 1, { Weight: 2000 }, 'ovf:configuration="m"')
-  }`)
+      item(3, 1, { Weight: 2000 }, 'ovf:configuration="m"')
+    }`)
     .replace("<rasd:Connection>", "<rasd:AutomaticAllocation>false</rasd:AutomaticAllocation>$&")
     .replace("</Envelope>", '<VirtualSystem ovf:id="db"><InstallSection/></VirtualSystem><NewSection/>$&');
   const vm = readOvf(xml, { vm: "vm" });
@@ -202,9 +200,13 @@ Deno.test("a VMware guest keeps the UUID that it saw, and its generation ID", ()
 Deno.test("Proxmox: the chipset and its version are kept, and a network boot is named", () => {
   const read = (...lines: string[]) => readProxmox(["scsi0: a", ...lines].join("\n"), ["drive-scsi0"]);
   assert.deepEqual(
-    [[], ["bios: ovmf"], ["bios: ovmf", "machine: q35"], ["machine: pc-q35-8.1+pve0"], [
-      "machine: type=pc-7.2",
-    ]]
+    [
+      [],
+      ["bios: ovmf"],
+      ["bios: ovmf", "machine: q35"],
+      ["machine: pc-q35-8.1+pve0"],
+      ["machine: type=pc-7.2"],
+    ]
       .map((lines) => read(...lines).def.machine),
     [undefined, "pc", undefined, "pc-q35-8.1", "pc-i440fx-7.2"],
   );

@@ -54,10 +54,10 @@ Deno.test("each source's settings become their equivalents, and are no losses", 
     [readOvf(ovf(item(1, 9, { ResourceSubType: "vmware.watchdogtimer" }))), { watchdog: "reset" }],
   ] as const;
   for (const [vm, wanted] of table) {
-    assert.deepEqual({ ...vm.def, ...wanted }, {
-      ...Object.fromEntries(Object.keys(wanted).map((key) => [key, undefined])),
-      ...vm.def,
-    });
+    assert.deepEqual(
+      { ...vm.def, ...wanted },
+      { ...Object.fromEntries(Object.keys(wanted).map((key) => [key, undefined])), ...vm.def },
+    );
     assert.deepEqual(lossesOf(vm), [], JSON.stringify(wanted));
   }
   assert.equal(vmx("sched.cpu.max=900").facts?.cpuLimitMHz, 900);
@@ -118,19 +118,15 @@ Deno.test("withHostSettings keeps what the host has, and names the rest", async 
   });
 
   const lacks = (needs: readonly string[]) => Promise.resolve(needs.map((need) => ({ need, message: "" })));
-  const poor = await withHostSettings(found, { cpuLimitMHz: 3_000 }, {
-    ...rich,
-    equipment: { lacks },
-    mhz: 0,
-    hugepagesMiB: 0,
-  });
+  const poor = await withHostSettings(
+    found,
+    { cpuLimitMHz: 3_000 },
+    { ...rich, equipment: { lacks }, mhz: 0, hugepagesMiB: 0 },
+  );
   const { cpu_pin, memory, cpudef, cpu_features, cpu_quota } = poor.def;
-  assert.deepEqual([cpu_pin, memory.hp, cpudef.model, cpu_features, cpu_quota], [
-    undefined,
-    false,
-    "host-model",
-    ["-hle"],
-    undefined,
-  ]);
+  assert.deepEqual(
+    [cpu_pin, memory.hp, cpudef.model, cpu_features, cpu_quota],
+    [undefined, false, "host-model", ["-hle"], undefined],
+  );
   assert.match(poor.dropped.join(), /CPUs 8-9.*hugepages.*Haswell.*3000 MHz/);
 });

@@ -130,15 +130,18 @@ Deno.test("host devices are matched by name, then by model, and each mapping onl
 Deno.test("decodeDescriptor prefers a byte order mark, then the declaration, and never guesses", () => {
   const decode = (before: string, ...bytes: number[]) =>
     decodeDescriptor(Uint8Array.of(...new TextEncoder().encode(before), ...bytes), "a.vmx").at(-1);
-  assert.deepEqual([
-    decode('a = "b"\n.encoding = "GBK"\n', 0xce, 0xbb),
-    decode('<?xml version="1.0" encoding="GB2312"?>', 0xce, 0xbb),
-    decode('\uFEFF.encoding = "GBK"\n', 0xce, 0xbb),
-    decode('annotation = "encoding=GBK"\n', 0xce, 0xbb),
-    decode('<?xml version="1.0" encoding="utf-16"?>', 0xce, 0xbb),
-    decode('.encoding = "windows-1252"\n', 0xe4),
-    decodeDescriptor(Buffer.from("\uFEFFλ", "utf16le").swap16(), "a.vmx"),
-  ], ["位", "位", "λ", "λ", "λ", "ä", "λ"]);
+  assert.deepEqual(
+    [
+      decode('a = "b"\n.encoding = "GBK"\n', 0xce, 0xbb),
+      decode('<?xml version="1.0" encoding="GB2312"?>', 0xce, 0xbb),
+      decode('\uFEFF.encoding = "GBK"\n', 0xce, 0xbb),
+      decode('annotation = "encoding=GBK"\n', 0xce, 0xbb),
+      decode('<?xml version="1.0" encoding="utf-16"?>', 0xce, 0xbb),
+      decode('.encoding = "windows-1252"\n', 0xe4),
+      decodeDescriptor(Buffer.from("\uFEFFλ", "utf16le").swap16(), "a.vmx"),
+    ],
+    ["位", "位", "λ", "λ", "λ", "ä", "λ"],
+  );
   assert.throws(() => decode('.encoding = "unheard-of"\n'), /"a.vmx" .* encoding unheard-of is not known/);
   assert.throws(() => decode('.encoding = "UTF-8"\n', 0xe4), /"a.vmx" .* line 2 is not UTF-8/);
   assert.throws(() => decode('.encoding = "GBK"\n', 0xff), /line 2 is not GBK/);

@@ -130,9 +130,12 @@ Deno.test("such a start is repeated while its storage is away, but not while ano
 
 Deno.test("a VM that lost its lease restarts in its order, unless somebody else has decided about it", async () => {
   const lost = { restarts: 30, reason: ShutoffReason.crashed };
-  const others = [{ restarts: 0 }, { isProtected: true }, { host: numberedUuid(101) }, {
-    reason: ShutoffReason.destroyed,
-  }];
+  const others = [
+    { restarts: 0 },
+    { isProtected: true },
+    { host: numberedUuid(101) },
+    { reason: ShutoffReason.destroyed },
+  ];
   assert.deepEqual(await starts([lost, ...others.map((other) => ({ ...lost, ...other }))]), [1, 0, 0, 0, 0]);
   assert.deepEqual(await starts([{ ...lost, failure: new VirtxError("lease_held", "") }]), [30]);
   const fields = { "virtx.start-order": "1", "virtx.start-delay": "30" };

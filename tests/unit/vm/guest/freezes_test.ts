@@ -115,11 +115,10 @@ Deno.test("the wait for a freeze outlasts a pause, and ends with the guest", asy
   assert.equal(run.outcome, undefined);
   guest.isActive = false;
   await guest.pass(2_000);
-  assert.deepEqual([run.outcome, guest.calls, guest.mark], [
-    "it has stopped meanwhile",
-    ["freeze"],
-    undefined,
-  ]);
+  assert.deepEqual(
+    [run.outcome, guest.calls, guest.mark],
+    ["it has stopped meanwhile", ["freeze"], undefined],
+  );
 });
 
 for (

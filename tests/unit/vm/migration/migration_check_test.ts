@@ -142,10 +142,10 @@ Deno.test("a multi-core guest that moves up to QEMU 10 gets a warning", async ()
   await using target = await Target.create();
   const warns = async (cores: number, more = {}, libvirtVersion = 11_003_000) => {
     const cpu = `<cpu><model>qemu64</model><topology sockets="2" cores="${cores}" threads="1"/></cpu>`;
-    const obstacles = await target.check({ ...target.fits, cpu, ...more }, {
-      hypervisorVersion: () => Promise.resolve(10_000_002),
-      libvirtVersion,
-    });
+    const obstacles = await target.check(
+      { ...target.fits, cpu, ...more },
+      { hypervisorVersion: () => Promise.resolve(10_000_002), libvirtVersion },
+    );
     return obstacles.join().includes("extra features: ht");
   };
   assert.deepEqual([await warns(1), await warns(2), await warns(12)], [false, true, true]);
@@ -181,9 +181,12 @@ Deno.test("a LUN is the same with multipath and without, and no other is", async
   shared.libc.blockDeviceName = () => "mpath-360014055a5a5a5a5";
   shared.libc.blockDeviceBytes = () => 8 << 20;
   for (
-    const [identity, codes] of [["naa.60014055a5a5a5a5", []], ["naa.60014055a5a5a5a6", [
-      "disk_other",
-    ]]] as const
+    const [identity, codes] of [
+      ["naa.60014055a5a5a5a5", []],
+      ["naa.60014055a5a5a5a6", [
+        "disk_other",
+      ]],
+    ] as const
   ) {
     const found = await target.check(
       { ...target.fits, disks: [{ path, identity, sizeMiB: 8 }] },

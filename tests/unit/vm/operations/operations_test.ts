@@ -71,11 +71,10 @@ Deno.test("an operation runs, then has completed or failed, and says when and wh
   await assert.rejects(bad.done, /Cannot/);
   const failed = operations.get(bad.operation.id);
   assert.equal(failed?.state, "failed");
-  assert.deepEqual([failed.error?.kind, failed.error?.message, failed.error?.libvirt], [
-    "refused",
-    "Cannot",
-    libvirt,
-  ]);
+  assert.deepEqual(
+    [failed.error?.kind, failed.error?.message, failed.error?.libvirt],
+    ["refused", "Cannot", libvirt],
+  );
 });
 
 Deno.test("one key is one execution, whether it still runs or is done", async () => {
@@ -113,10 +112,13 @@ Deno.test("a key with another request is refused and names the operation that it
 });
 
 Deno.test("a repeated request runs an operation again if it failed, but not if it was cancelled", async () => {
-  const kinds = [["conflict", 2], ["storage", 2], ["invalid", 2], ["unavailable", 2], [
-    "cancelled",
-    1,
-  ]] as const;
+  const kinds = [
+    ["conflict", 2],
+    ["storage", 2],
+    ["invalid", 2],
+    ["unavailable", 2],
+    ["cancelled", 1],
+  ] as const;
   for (const [kind, executed] of kinds) {
     const { operations } = fixture();
     let executions = 0;
@@ -156,10 +158,10 @@ Deno.test("an operation whose change stopped half-way ends as the change does, a
     await end.promise.catch(() => {});
     await new Promise((resolve) => setTimeout(resolve));
     const { state, result, error } = operations.get(id) ?? assert.fail("it is forgotten");
-    assert.deepEqual([state, result ?? error?.message], [
-      outcome,
-      outcome === "completed" ? "the VM" : "It was undone",
-    ]);
+    assert.deepEqual(
+      [state, result ?? error?.message],
+      [outcome, outcome === "completed" ? "the VM" : "It was undone"],
+    );
     assert.equal(executions, 1);
     if (outcome === "completed") assert.equal(await run().done, "the VM");
     else await assert.rejects(run().done, /stopped half-way/); // it is tried again
@@ -322,11 +324,10 @@ Deno.test("an operation is cancelled, and has ended by the time that this is sai
   await goesOn;
   pass(10);
   const cancelled = await operations.cancel(id);
-  assert.deepEqual([cancelled.state, cancelled.ended, cancelled.error?.message], [
-    "cancelled",
-    1_010,
-    "Cannot create: it was cancelled",
-  ]);
+  assert.deepEqual(
+    [cancelled.state, cancelled.ended, cancelled.error?.message],
+    ["cancelled", 1_010, "Cannot create: it was cancelled"],
+  );
   await assert.rejects(done, { kind: "cancelled" });
   assert.equal(operations.list({ state: "cancelled", limit: 10 }).length, 1);
   // Nor is what was cancelled at once ever begun.

@@ -282,10 +282,10 @@ Deno.test("a start that a drain owes goes to the VM's new host as soon as that a
   await s.passDays();
   isReachable = true;
   await s.passUntil("the handover", () => !s.debt());
-  assert.deepEqual([taken.map(({ path, body }) => [path, body]), s.problems()], [
-    [[`/cluster/migrations/${s.uuid}/start`, { job: "a drain" }]],
-    "",
-  ]);
+  assert.deepEqual(
+    [taken.map(({ path, body }) => [path, body]), s.problems()],
+    [[[`/cluster/migrations/${s.uuid}/start`, { job: "a drain" }]], ""],
+  );
 });
 
 Deno.test("a host starts a VM whose previous host has passed the debt on", async () => {

@@ -155,16 +155,20 @@ Deno.test("a guest about which libvirt does not answer may have any disk; one th
     [OFF]: { inactive: xml(), live: new VirtxError("not_found", "no domain") },
   });
   const untold = localDisks({ [HUNG]: { live: HANGS } });
-  assert.deepEqual([...await untold.disks.users(["/vms/ds/a"], OFF)], [
-    ["/vms/ds/a", `VM "vm3" (${HUNG}), or may belong to it: libvirt does not report its definition`],
-  ]);
+  assert.deepEqual(
+    [...await untold.disks.users(["/vms/ds/a"], OFF)],
+    [["/vms/ds/a", `VM "vm3" (${HUNG}), or may belong to it: libvirt does not report its definition`]],
+  );
   assert.deepEqual(untold.asked, []);
   const arriving = localDisks({ [HUNG]: { live: HANGS, arriving: true } });
   assert.equal((await arriving.disks.users(["/vms/ds/a"], OFF)).size, 0);
-  assert.deepEqual([...await disks.users(["/vms/ds/a", "/vms/ds/b"], numberedUuid(9))], [
-    ["/vms/ds/a", `VM "vm3" (${HUNG})`],
-    ["/vms/ds/b", `VM "vm3" (${HUNG}), or may belong to it: libvirt did not answer for 5 s`],
-  ]);
+  assert.deepEqual(
+    [...await disks.users(["/vms/ds/a", "/vms/ds/b"], numberedUuid(9))],
+    [
+      ["/vms/ds/a", `VM "vm3" (${HUNG})`],
+      ["/vms/ds/b", `VM "vm3" (${HUNG}), or may belong to it: libvirt did not answer for 5 s`],
+    ],
+  );
 });
 
 Deno.test("a guest that libvirt is busy with is asked about again, and then has what it has", async () => {

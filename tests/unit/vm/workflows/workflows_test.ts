@@ -162,10 +162,10 @@ Deno.test("an update restarts the guest only if something is pending", async () 
   const { def } = await s.host.vms.get(s.uuid);
   const update = (changed: object) =>
     s.run("PUT", "@", { vmdef: { ...def, ...changed }, apply: "next", restart: {} });
-  assert.deepEqual([(await update({ custom: [{ name: "a", value: "b" }] })).state, await s.guest()], [
-    "completed",
-    s.first,
-  ]);
+  assert.deepEqual(
+    [(await update({ custom: [{ name: "a", value: "b" }] })).state, await s.guest()],
+    ["completed", s.first],
+  );
   assert.match(
     (await update({ memory: { ...def.memory, total: def.memory.total + 64 } })).warning ?? "",
     /restarted/,

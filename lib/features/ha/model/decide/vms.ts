@@ -139,10 +139,12 @@ function withoutGuest(turn: Turn, vm: VmView): Decision | Due {
   if (guest === "shutdown") {
     const why = "it was shut down";
     return waitUntil(turn, endedAt + SHUTDOWN_MS, why, "it stays off") ??
-      rewrite(vm, "shut-down", { ...record, desired: "stopped", phase: "released" }, {
-        state: "stopped",
-        why,
-      });
+      rewrite(
+        vm,
+        "shut-down",
+        { ...record, desired: "stopped", phase: "released" },
+        { state: "stopped", why },
+      );
   }
   const why = guest === "migrated" ? "it has migrated, and no host has it" : "its guest has crashed";
   const waitMs = guest === "migrated" ? observation.settings.homeMs : backOffMs(record.crashes);

@@ -126,9 +126,14 @@ export class Selections {
     const current = await site.remotes.of(remote);
     const match = current && this.#matches([current]).get(vm);
     if (match === undefined) return;
-    await enrol(site, this.#remotes, this.#senders, vm, { ...match.settings, remote }, {
-      keepsSettings: true,
-    });
+    await enrol(
+      site,
+      this.#remotes,
+      this.#senders,
+      vm,
+      { ...match.settings, remote },
+      { keepsSettings: true },
+    );
     site.log.info("a VM that a selector matches is replicated", { vm, name: match.name, remote });
   }
 }

@@ -15,10 +15,10 @@ Deno.test("jobs and a VM's own schedule run when due, and each prunes only its o
     await site.write("web");
     await backupService.backUp(track);
   };
-  const web = await site.create("web", [{ name: "virtx.backup-every", value: "3d" }, {
-    name: "virtx.backup-keep",
-    value: "1",
-  }]);
+  const web = await site.create("web", [
+    { name: "virtx.backup-every", value: "3d" },
+    { name: "virtx.backup-keep", value: "1" },
+  ]);
   const left = await site.create("left");
   await site.backups.take(web, { pool: "/vms", full: false, exclude: [], deadline: 1 });
   await setJob("all", { exclude: [left], bandwidth: 100 });
@@ -208,9 +208,9 @@ Deno.test("a pool that this host lacks is unknown, not empty", async () => {
   const web = await site.create("web");
   const db = await site.create("db");
   await site.setJob("web", { selector: { name: "web" }, pool: "/vms/ds/nas" });
-  assert.deepEqual([await site.backups.outOfSight(web), await site.backups.outOfSight(db)], [
-    ["/vms/ds/nas"],
-    [],
-  ]);
+  assert.deepEqual(
+    [await site.backups.outOfSight(web), await site.backups.outOfSight(db)],
+    [["/vms/ds/nas"], []],
+  );
   assert.deepEqual((await site.backups.latest([web])).missing, ["/vms/ds/nas"]);
 });

@@ -19,10 +19,10 @@ function page(start: number, size: number, suffix: string, listsMarkersFirst: bo
   const entries = [...ENTRIES.entries()].slice(start, start + size);
   const [lastId, last] = entries.at(-1) ?? assert.fail();
   if (listsMarkersFirst) entries.sort(([, one], [, other]) => one.tag.localeCompare(other.tag));
-  const listed = entries.map(([id, { key, tag, isLatest }]) =>
-    `<${tag}><Key>repo/snapshots/${key}</Key><VersionId>${id}</VersionId><IsLatest>${isLatest}</IsLatest>
-      <LastModified>${new Date(Date.now() - 60_000).toISOString()}</LastModified></${tag}>`
-  );
+  const listed = entries.map((
+    [id, { key, tag, isLatest }],
+  ) => `<${tag}><Key>repo/snapshots/${key}</Key><VersionId>${id}</VersionId><IsLatest>${isLatest}</IsLatest>
+      <LastModified>${new Date(Date.now() - 60_000).toISOString()}</LastModified></${tag}>`);
   return `<ListVersionsResult><IsTruncated>${lastId < ENTRIES.length - 1}</IsTruncated>
     <NextKeyMarker>repo/snapshots/${last.key}${suffix}</NextKeyMarker>
     <NextVersionIdMarker>${lastId}</NextVersionIdMarker>${listed.join("")}</ListVersionsResult>`;

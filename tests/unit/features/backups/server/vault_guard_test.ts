@@ -37,10 +37,10 @@ Deno.test("a vault judges a small disk by itself, against a copy that is not the
   // Each backup builds on the first, which has both disks. Together they change more than half of the first
   // disk.
   for (
-    const backup of [{ written: range(0, 20), data: { ...DATA, isLeftOut: true } }, {
-      written: range(20, 20),
-      data: DATA,
-    }]
+    const backup of [
+      { written: range(0, 20), data: { ...DATA, isLeftOut: true } },
+      { written: range(20, 20), data: DATA },
+    ]
   ) {
     await site.pull();
     site.pass(DAY_MS);

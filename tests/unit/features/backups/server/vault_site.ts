@@ -203,11 +203,10 @@ export async function vaultSite(
     /** Folds all of the source's backups into its latest. */
     async foldAtSource(): Promise<void> {
       const [into = assert.fail(), ...bases] = (await sourceStore.list(vm)).toReversed();
-      await sourceStore.fold({ into, bases }, {
-        ...CONTROL,
-        requireRoom: () => Promise.resolve(),
-        onRead() {},
-      });
+      await sourceStore.fold(
+        { into, bases },
+        { ...CONTROL, requireRoom: () => Promise.resolve(), onRead() {} },
+      );
       for (const base of bases) await sourceStore.delete(base);
     },
     async deleteAllAtSource(): Promise<void> {

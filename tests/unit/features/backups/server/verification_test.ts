@@ -75,10 +75,13 @@ Deno.test("damage stops restores and downloads, and is reported until it is repa
   const { vm, backups, flip, restore, download, alert } = scene;
   const base = await scene.take(), child = await scene.addChild(base);
   const verify = (name: string) => backups.verify(vm, name);
-  const places = [[IMAGE, 0], [IMAGE, L1_TABLE + 5], [IMAGE, DATA], [`${IMAGE}.sums`, 70], [
-    MANIFEST,
-    0,
-  ]] as const;
+  const places = [
+    [IMAGE, 0],
+    [IMAGE, L1_TABLE + 5],
+    [IMAGE, DATA],
+    [`${IMAGE}.sums`, 70],
+    [MANIFEST, 0],
+  ] as const;
   for (const [file, at] of places) {
     for (const use of [restore, download, verify]) {
       await flip(base, file, at);

@@ -188,9 +188,12 @@ for (const lease of ["live", "unknown", "failing"] as const) {
     const vm = await inTakeover(ha);
     ha.otherLease = lease;
     await ha.steps(2);
-    assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.formerHosts], [Runstate.poweroff, [
-      ha.self,
-    ]]);
+    assert.deepEqual(
+      [await ha.runstate(vm), (await ha.record(vm))?.formerHosts],
+      [Runstate.poweroff, [
+        ha.self,
+      ]],
+    );
     await ha.host.registry.of(OTHER).write(vm, await ha.host.host.hypervisor.definition(vm));
     await ha.steps(2);
     assert.deepEqual([await ha.runstate(vm), (await ha.record(vm))?.formerHosts], [undefined, []]);

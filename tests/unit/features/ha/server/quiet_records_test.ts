@@ -20,9 +20,12 @@ Deno.test("a sweep reads 20 quiet records in turn, and all that gossip casts dou
   assert.deepEqual(sweep(), uuids);
   assert.deepEqual(Array.from({ length: 50 }, sweep).flat().sort(), uuids.toSorted());
 
-  const doubts = [{ host: "third" }, { cstate: HostState.failed }, { lastrunstate: Runstate.crashed }, {
-    ts: 2,
-  }];
+  const doubts = [
+    { host: "third" },
+    { cstate: HostState.failed },
+    { lastrunstate: Runstate.crashed },
+    { ts: 2 },
+  ];
   doubts.forEach((doubt, n) => gossip.set(`99${n + 1}`, { ...running, ...doubt }));
   gossip.delete("990");
   assert.deepEqual(sweep().slice(20), ["990", "991", "992", "993", "994"]);

@@ -36,11 +36,11 @@ Deno.test("the checker finds two copies if sanlock is killed on a host without a
 
 Deno.test("the checker finds two copies if an administrator calls a host dead that is not", () => {
   const scenario = scenarioOf("sanlock killed");
-  const events = [...scenario.events, { kind: "network-cut", atS: 10, hosts: ["virt1"] }, {
-    kind: "confirm-dead",
-    atS: 30,
-    hosts: ["virt1"],
-  }] as const;
+  const events = [
+    ...scenario.events,
+    { kind: "network-cut", atS: 10, hosts: ["virt1"] },
+    { kind: "confirm-dead", atS: 30, hosts: ["virt1"] },
+  ] as const;
   assert.deepEqual(brokenBy({ ...scenario, events }), ["H1", "H2", "H5"]);
   assert.ok(simulate({ ...scenario, events }).wasLiedTo);
 });

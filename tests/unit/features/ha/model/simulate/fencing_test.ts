@@ -69,10 +69,14 @@ Deno.test("with default timeouts and a BMC, a dead or hung host's VM runs again 
 
 Deno.test("the predicted failover time is near the simulated one, also for a host without heartbeats", () => {
   const hosts = PAIR.hosts.map((host) => ({ ...host, isOld: host.name === "a" }));
-  const cases = [["bmc", PAIR], ["late_bmc", { ...PAIR, hosts }], ["lease", {
-    ...PAIR,
-    hasFenceDevices: false,
-  }]] as const;
+  const cases = [
+    ["bmc", PAIR],
+    ["late_bmc", { ...PAIR, hosts }],
+    ["lease", {
+      ...PAIR,
+      hasFenceDevices: false,
+    }],
+  ] as const;
   for (const [method, scenario] of cases) {
     const { seconds } = failoverTime(method, { timing: PAIR.timing, hosts: 2, nfsLeaseS: 0 });
     const simulated = longestFailoverS(scenario, "host-frozen");

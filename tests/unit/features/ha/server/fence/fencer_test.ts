@@ -365,10 +365,11 @@ Deno.test("a host that writes no heartbeat keeps its power until its lease fails
 
 Deno.test("a silent heartbeat is neither a reason to fence nor a proof", async () => {
   for (
-    const fault of [{ hasNetwork: false, isDaemonStopped: true }, { hasStorage: false }, {
-      ...HUNG,
-      device: "stuck",
-    }] as const
+    const fault of [
+      { hasNetwork: false, isDaemonStopped: true },
+      { hasStorage: false },
+      { ...HUNG, device: "stuck" },
+    ] as const
   ) {
     using site = await after(60_000, fault, await withDefaults());
     assert.deepEqual([site.host("b").isOn, site.host("b").lease.proof], [true, undefined]);
@@ -394,10 +395,12 @@ Deno.test("a pool evicts a host after 10 s of silence, and only three hosts ask 
 
 Deno.test("a pool spares a host with any sign of life, or without VMs that wait", async () => {
   for (
-    const fault of [{ hasStorage: false }, { hasNetwork: false }, {
-      hasNetwork: false,
-      isDaemonStopped: true,
-    }, { hasNetwork: false, areGuestsStopped: true }]
+    const fault of [
+      { hasStorage: false },
+      { hasNetwork: false },
+      { hasNetwork: false, isDaemonStopped: true },
+      { hasNetwork: false, areGuestsStopped: true },
+    ]
   ) {
     using site = await after(90_000, fault, onPool());
     assert.deepEqual(site.switched, [], JSON.stringify(fault));

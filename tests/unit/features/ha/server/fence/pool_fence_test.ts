@@ -95,11 +95,10 @@ Deno.test("a fenced host ends its leased guests, but not those of a later genera
       leases: { generation: () => generation },
     },
     monitor: {
-      domains: () => [{ ...running, uuid, xml: withLeases(plain, [uuid]) }, {
-        ...running,
-        uuid: "unleased",
-        xml: plain,
-      }],
+      domains: () => [
+        { ...running, uuid, xml: withLeases(plain, [uuid]) },
+        { ...running, uuid: "unleased", xml: plain },
+      ],
     },
     hypervisor: { destroy: (vm: string) => ended.push(vm) },
     libc: { readKernelFile: () => MOUNTS },
