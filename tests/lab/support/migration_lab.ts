@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { HypervisorEvent } from "../../../lib/libvirt/bindings/events.ts";
 import { settlesWithin } from "../../../lib/std/timeout.ts";
 import { Hypervisor } from "../../../lib/libvirt/hypervisor.ts";
 import type { DomainJob } from "../../../lib/libvirt/bindings/job.ts";
@@ -10,7 +9,6 @@ import type {
   MigrationOutcome,
 } from "../../../lib/libvirt/migration/migration.ts";
 import type { Identity } from "../../../lib/libvirt/migration/tls_reach.ts";
-import { inBackground } from "../../../lib/std/background.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
 import { GuestConsole } from "../../../scripts/lab/guest_console.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
@@ -37,8 +35,6 @@ async function connect(
 export class MigrationLab implements AsyncDisposable {
   readonly #migrations: Promise<MigrationOutcome>[] = [];
   readonly #over = new AbortController();
-  /** The events of the source's libvirt. */
-  readonly seen: HypervisorEvent[] = [];
 
   private constructor(
     readonly lab: TestLab,
@@ -47,9 +43,7 @@ export class MigrationLab implements AsyncDisposable {
     readonly leaks: string[],
     /** Undefined if the hosts are not secured. */
     readonly secured: SecuredHosts | undefined,
-  ) {
-    inBackground(this.#watch());
-  }
+  ) {}
 
   /** @param secured whether both hosts get certificates of one cluster */
   static async up({ secured = false } = {}): Promise<MigrationLab> {
@@ -106,7 +100,6 @@ export class MigrationLab implements AsyncDisposable {
       return await other.migrations.run(this.guest, { address: to.address, live: {} });
     } finally {
       this.hypervisor = await connect(this.source, () => this.secured?.identityOf(this.source), this.leaks);
-      inBackground(this.#watch());
     }
   }
 
@@ -151,9 +144,5 @@ export class MigrationLab implements AsyncDisposable {
     await this.hypervisor[Symbol.asyncDispose]();
     await this.lab[Symbol.asyncDispose]();
     assert.deepEqual(this.leaks, []);
-  }
-
-  async #watch(): Promise<void> {
-    for await (const event of this.hypervisor.events) this.seen.push(event);
   }
 }

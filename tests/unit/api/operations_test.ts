@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { ownCapabilities } from "../../../lib/model/cluster/capabilities.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { ApiCluster } from "../../support/api_cluster.ts";
 import { type ApiFixture, apiFixture, HERE } from "../../support/api_fixture.ts";
@@ -165,7 +166,7 @@ Deno.test("VmRunstateGet answers for another host's VM too", async () => {
 Deno.test("HostGet answers the host, or 404", async () => {
   const { call, inventory } = apiFixture();
   const get = async () => await (await call("GET", `/hosts/${HERE}`)).json();
-  const member = { api: "", version: "0.0.0-test" };
+  const member = { api: "", version: "0.0.0-test", capabilities: [...ownCapabilities({ isSecured: false })] };
   assert.deepEqual(await get(), { ...inventory.host(HERE), conditions: [], seen: 0, ...member });
   inventory.confirm(HERE, 1_234);
   assert.equal((await get()).seen, 1_234);
