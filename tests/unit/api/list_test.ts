@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { ownCapabilities } from "../../../lib/model/cluster/capabilities.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { LOCAL_USER } from "../../../lib/model/access/principal.ts";
 import type { VmInfo } from "../../../lib/model/vm.ts";
@@ -87,6 +88,7 @@ Deno.test("HostList has the shape of the protocol", async () => {
         seen: 0,
         api: "",
         version: "0.0.0-test",
+        capabilities: [...ownCapabilities({ isSecured: false })],
       },
     }],
   });
