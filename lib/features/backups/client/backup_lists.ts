@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { BackupList } from "../../../model/api.gen.ts";
 import { isHung } from "../../../model/error.ts";
-import type { Backup } from "../../../model/storage/backup.ts";
+import { type Backup, BACKUP_NAME } from "../../../model/storage/backup.ts";
 import { isGood, judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import type { Named } from "../../../client/resolve.ts";
@@ -74,7 +74,11 @@ export async function readList(
       : cluster.call("GET /vms/{uuid}/backups", { uuid, ...input });
   };
   const limit = options.timeoutMs === undefined ? PAGE_SIZE : undefined;
-  const one = only && await ask(only.name === undefined ? { limit: 1 } : { name: only.name });
+  // The server refuses a name that no backup can have. The caller is to find it missing from the list.
+  const canAskForOne = only !== undefined && (only.name === undefined || BACKUP_NAME.test(only.name));
+  const one = !canAskForOne
+    ? undefined
+    : await ask(only.name === undefined ? { limit: 1 } : { name: only.name });
   const hasNone = only?.name === undefined && one?.next === undefined;
   if (
     one && (one.items.length > 0 ? one.items.every((item) => isGood(judgeBackup(item).state)) : hasNone)
