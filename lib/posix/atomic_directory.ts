@@ -106,6 +106,7 @@ export class AtomicDirectory {
 
   /** Removes a file durably. Returns whether there was one. */
   async remove(name: string): Promise<boolean> {
+    await this.#tidy();
     return await this.#turns.run(name, async () => {
       if (!await this.#exists()) {
         await this.#requireStorage();

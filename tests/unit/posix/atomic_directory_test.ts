@@ -74,7 +74,7 @@ Deno.test("a directory is created again if another host removes it while it is e
   assert.equal(await text(directoryIn(dir, { directory: "c/b" }), "y"), "two");
 });
 
-Deno.test("a temporary file that the storage refuses to remove is removed with the next write", async () => {
+Deno.test("a temporary file that the storage refuses to remove goes with the next write or removal", async () => {
   await using dir = await TempDir.create();
   let refuses = true;
   class Refusing extends LocalFiles {
@@ -94,6 +94,12 @@ Deno.test("a temporary file that the storage refuses to remove is removed with t
   const names = Array.from(Deno.readDirSync(dir.at("a/b")), ({ name }) => name);
   assert.deepEqual(names, ["y"]);
   assert.equal(await text(directory, "y"), "late");
+
+  refuses = true;
+  await assert.rejects(directory.write("y", encode("newer")), /it hangs/);
+  refuses = false;
+  await directory.remove("y");
+  assert.deepEqual([...Deno.readDirSync(dir.at("a/b"))], []);
 });
 
 Deno.test("writers of one name take turns: the last one wins, and readers only see complete contents", async () => {
