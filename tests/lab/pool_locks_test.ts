@@ -48,7 +48,7 @@ Deno.test("a pool whose locks stay on one host takes no new disks until a check 
     assert.match(await said(one, "virtx storage add enc"), /on virt2: it does not see the locks of virt1/);
     const pool = JSON.parse(await two.must("virtx storage get enc -o json"));
     assert.deepEqual([pool.health, pool.failed_check.refuses_disks], ["ok", true]);
-    assert.match(await two.must("virtx storage list"), /\/vms\/ds\/enc +ok +shared/);
+    assert.match(await two.must("virtx storage list"), /\/vms\/ds\/enc +check failed: no new disks +shared/);
     assert.match(await two.must("virtx storage get enc"), /Check +failed .* no new disks/);
     await two.shows("virtx problem list -o json", /pool_check_failed/);
     assert.match(await said(two, "virtxd doctor"), /pool \/vms\/ds\/enc has failed its check/);
@@ -105,7 +105,7 @@ Deno.test("a pool whose locks stay on one host takes no new disks until a check 
 
   await t.step("the first one is refused until it passes with locks that reach both hosts", async () => {
     for (const host of hosts) await host.exec(["mount", "--bind", "/vms/export", POOL]);
-    await one.shows("virtx storage list", /\/vms\/ds\/enc +ok/);
+    await one.shows("virtx storage list", /\/vms\/ds\/enc +check failed: no new disks/);
     await refuses(one, `${create("new")} --host virt1`);
     await two.must("virtx storage check enc");
     await one.must(`${create("new")} --host virt1`);
