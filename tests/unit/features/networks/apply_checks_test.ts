@@ -33,16 +33,11 @@ Deno.test("nothing is pruned unless all that might need it can be listed", async
     "firewall/web needs it, but it would not exist",
   ]);
   const lists = ["/firewalls/{name}/vms", "/networks", "/firewalls", "/address-sets", "/port-forwards"];
-  for (const kind of ["denied", "storage", "timeout"] as const) {
+  for (const kind of ["denied", "storage", "timeout", "not_found"] as const) {
     const error = new VirtxError(kind, "no list");
     for (const path of lists) await assert.rejects(refusals(PRUNE, { [`GET ${path}`]: error }), error, path);
     const network = { ...PRUNE, kind: "network" };
     await assert.rejects(refusals(network, { "GET /networks/{name}/vms": error }), error);
-  }
-  // An older host lacks these routes.
-  for (const kind of ["not_found", "unimplemented"] as const) {
-    const error = new VirtxError(kind, "no such route");
-    for (const path of lists) assert.deepEqual(await refusals(PRUNE, { [`GET ${path}`]: error }), []);
   }
 });
 
