@@ -33,11 +33,19 @@ Deno.test("nothing is pruned unless all that might need it can be listed", async
     "firewall/web needs it, but it would not exist",
   ]);
   const lists = ["/firewalls/{name}/vms", "/networks", "/firewalls", "/address-sets", "/port-forwards"];
-  for (const kind of ["denied", "storage", "timeout", "not_found"] as const) {
+  for (const kind of ["denied", "storage", "timeout"] as const) {
     const error = new VirtxError(kind, "no list");
     for (const path of lists) await assert.rejects(refusals(PRUNE, { [`GET ${path}`]: error }), error, path);
     const network = { ...PRUNE, kind: "network" };
     await assert.rejects(refusals(network, { "GET /networks/{name}/vms": error }), error);
+  }
+  // openSUSE/virtx lacks these routes, and so has no such objects. Any server with a group can list its VMs.
+  for (const kind of ["not_found", "unimplemented"] as const) {
+    const error = new VirtxError(kind, "no such route");
+    for (const path of lists.slice(1)) {
+      assert.deepEqual(await refusals(PRUNE, { [`GET ${path}`]: error }), []);
+    }
+    await assert.rejects(refusals(PRUNE, { "GET /firewalls/{name}/vms": error }), error);
   }
 });
 
