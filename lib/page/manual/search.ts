@@ -28,7 +28,7 @@ const PREFIX_MIN = 4;
 const ELSEWHERE_ON_PAGE = 0.25;
 
 /** Pages that mention nearly everything. They rank below the page that explains the subject. */
-const SECONDARY_PAGES = /^(internals\/|reference\/(cli|engine-defects)|changelog|upgrade)/;
+const SECONDARY_PAGES = /^(internals\/|reference\/(cli|engine-defects|uninstall)|changelog|upgrade)/;
 const SECONDARY_WEIGHT = 0.3;
 
 /** Every section of a page matches its title, so one page could otherwise fill the list. */
