@@ -137,7 +137,7 @@ Deno.test("what replication refuses", async (t) => {
     await sites.refuses(
       1,
       "virtx replica failback web --yes",
-      /^virtx: Cannot fail back VM "web": it still has a guest/,
+      /^virtx: Cannot fail back VM "web": it still has a guest/m,
     );
     await a.must("virtx vm kill web --yes && virtx vm update web --deletion-protection yes");
     await sites.refuses(1, "virtx replica failback web --yes", /protect/);
