@@ -15,7 +15,7 @@ const UNCOUNTED: readonly string[] = Object.values({
   "exists only on hosts that run with --insecure": "HostSecure",
 }).flatMap((routes) => routes.split(" "));
 
-/** These need two clusters or mounts of their own, so tests/lab/scaling_test.ts counts them. */
+/** These need two clusters or mounts of their own, so tests/long/scaling_test.ts counts them. */
 export function needsLab(operationId: string): boolean {
   return /^(Remote|Replica|Vault|VmReplicate$|VmSwitchover$|Directory)/.test(operationId);
 }

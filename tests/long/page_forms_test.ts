@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CliHost } from "./support/cli_host.ts";
-import { PageJobs } from "./support/page_jobs.ts";
-import { button, pageLab, sees } from "./support/page_lab.ts";
+import { CliHost } from "../lab/support/cli_host.ts";
+import { PageJobs } from "../lab/support/page_jobs.ts";
+import { button, pageLab, sees } from "../lab/support/page_lab.ts";
 import { publicKey } from "../support/ssh_keys.ts";
 
 const NAS = "/vms/ds/nas";

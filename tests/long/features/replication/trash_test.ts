@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { TwoSites } from "../../support/two_sites.ts";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
 
 Deno.test("a remote's trash outlasts whatever the source does to its replica", async (t) => {
   const step = dependentSteps(t);

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { KnownVm } from "./support/known_vm.ts";
-import { LabCluster } from "./support/lab_cluster.ts";
-import { TestLab } from "./support/test_lab.ts";
+import { KnownVm } from "../lab/support/known_vm.ts";
+import { LabCluster } from "../lab/support/lab_cluster.ts";
+import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 
 Deno.test("a running VM is cloned, and keeps its data and snapshots whenever virtxd is killed", async (t) => {

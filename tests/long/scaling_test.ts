@@ -6,9 +6,9 @@ import { until } from "../../scripts/lab/until.ts";
 import { addAbsentHosts } from "../support/absent_hosts.ts";
 import { FEW_AND_MANY, needsLab, scanIn, uncalledRoutes } from "../support/scaling.ts";
 import { tracedCalls } from "../support/traced.ts";
-import { askAsHost } from "./support/secured_hosts.ts";
-import { TwoSites } from "./support/two_sites.ts";
-import { pairVault } from "./support/vault_sites.ts";
+import { askAsHost } from "../lab/support/secured_hosts.ts";
+import { TwoSites } from "../lab/support/two_sites.ts";
+import { pairVault } from "../lab/support/vault_sites.ts";
 
 const IMAGES = "/var/lib/libvirt/images";
 

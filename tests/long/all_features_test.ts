@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { withEverything } from "./support/matrix/kinds.ts";
-import { refusalOf } from "./support/matrix/refusals.ts";
-import { ALL_JOBS, revertAll, runCell } from "./support/matrix/run.ts";
-import { labSite } from "./support/matrix/site.ts";
-import { TwoSites } from "./support/two_sites.ts";
+import { withEverything } from "../lab/support/matrix/kinds.ts";
+import { refusalOf } from "../lab/support/matrix/refusals.ts";
+import { ALL_JOBS, revertAll, runCell } from "../lab/support/matrix/run.ts";
+import { labSite } from "../lab/support/matrix/site.ts";
+import { TwoSites } from "../lab/support/two_sites.ts";
 
 Deno.test("every job works on a linked UEFI VM with TPM, snapshots, jobs, HA and a replica", async (t) => {
   const step = dependentSteps(t);
