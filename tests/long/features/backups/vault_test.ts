@@ -93,6 +93,9 @@ Deno.test("a vault restores each day after its source has done its worst", async
           {},
         );
       }
+      const renewed = new RegExp(`listener has a new certificate.*${source.host.address}:8080`);
+      const isRenewed = () => renewed.test(sites.hosts.daemon(1).process.output) || undefined;
+      await until("the source to serve a new certificate", isRenewed, 120_000);
       await sites.shiftClock(2, 8 * DAY_MS);
       await vault.must("virtx vault update berlin --bandwidth 0");
       // The source has renewed its certificate by its own clock, so it falls silent until that is reset.
