@@ -86,6 +86,8 @@ const CHANGE_MS = 300_000;
 /** Dependencies of the API. */
 export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServices {
   readonly vms: VmUseCases;
+  /** Whether another host takes this one for down, and so would move no VM here. */
+  readonly isAccused?: () => boolean;
   /** Without it, no host is ranked or drained. */
   readonly scheduling?: SchedulingUseCases;
   /** Each adds the routes of a feature. */
@@ -260,7 +262,7 @@ export function createApp(o: ApiOptions): Api {
     clock,
     access: o.access,
     send: (request, connection) => pipeline.fetch(request, connection),
-    isReady: () => o.readiness().ready && o.unsure?.() === undefined,
+    isReady: () => o.readiness().ready && o.unsure?.() === undefined && !o.isAccused?.(),
     stopping: stopping.signal,
   });
   const api: RouteContext = {

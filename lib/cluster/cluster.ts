@@ -326,6 +326,11 @@ export class Cluster implements Disposable {
     return this.#health.conditionsOf(uuid);
   }
 
+  /** Whether another host says that this one does not answer, as for a moment after a restart. */
+  get isAccused(): boolean {
+    return this.#health.isAccused;
+  }
+
   /** When the connection to Serf was lost, in UTC milliseconds. Undefined while connected. */
   get staleSince(): number | undefined {
     return this.#membership.staleSince;

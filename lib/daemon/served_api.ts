@@ -64,6 +64,7 @@ export async function serveApi(
     riskOf: (operation, vm) => operationWarning(parts, operation, vm),
     hosts,
     unsure: parts.unsure,
+    isAccused: () => cluster.isAccused,
     operations,
     admission: parts.admission,
     ca: parts.ca,

@@ -28,7 +28,7 @@ type SenderOptions = Pick<Connection, "expectsRefusals">;
 /** After a longer outage, nobody expects a batch to continue. */
 const RESUME_MS = 300_000;
 const HEARTBEAT_MS = 30_000;
-/** How long a resumed batch waits for this host to know the cluster. */
+/** How long a resumed batch waits for this host to know the cluster, and to be known as back. */
 const READY_MS = 60_000;
 const READY_LOOK_MS = 200;
 /** How many ended batches keep their ledger. Older ones have only the result of their operation. */

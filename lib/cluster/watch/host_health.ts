@@ -76,6 +76,11 @@ export class HostHealth implements Disposable {
     return this.#conditions.shown.get(uuid) ?? [];
   }
 
+  /** Whether another host says that this one does not answer. */
+  get isAccused(): boolean {
+    return this.#conditions.accusers.length > 0;
+  }
+
   /** Whether virtxd on an active host does not answer. */
   isAway(uuid: string): boolean {
     return this.#conditions.isAway(uuid);

@@ -128,6 +128,23 @@ Deno.test("the next virtxd continues a batch, but not late, and promotes and del
   }
 });
 
+Deno.test("a resumed batch waits until no other host takes this one for down", async () => {
+  await using dir = await TempDir.create();
+  const open = () => Operations.open({ host: HERE, clock: Date.now, log: silentLogger }, dir.at("log"));
+  using before = await open();
+  const { api, app, send } = await site(200, { operations: before, clock: () => 0 });
+  const id = await send({ resume: true });
+  await until("the delay", async () => (await reaches(api, id, "waiting completed")).waitsfor, 30_000, 10);
+  api.app.hangUp();
+  using operations = await open();
+  const startsByPoll: number[] = [];
+  const isAccused = () => startsByPoll.push(operations.list({ vm: app, limit: 9 }).length) < 3;
+  const { vms, inventory } = api;
+  const next = apiFixture({ operations, vms, inventory, clock: () => 200_000, isAccused });
+  await reaches(next, id, "completed completed");
+  assert.deepEqual(startsByPoll, [0, 0, 0]);
+});
+
 Deno.test("a restart ends the batch of a user who has no token to check", () => {
   const access = { tokens: [], currentUser: (user: User) => user };
   const lost = (principal: User, isResumed: boolean): boolean =>
