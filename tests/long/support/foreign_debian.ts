@@ -67,7 +67,7 @@ export async function installDebian(
 export async function installGuestfs(host: LabHost): Promise<Readonly<Record<string, string>>> {
   const path = "/var/tmp/appliance";
   await using work = await TempDir.create("/var/tmp");
-  const script = `supermin --build --copy-kernel -f ext2 -o "$PWD/made" /usr/lib/*/guestfs/supermin.d
+  const script = `supermin --build --copy-kernel -f ext2 -o "$PWD/made" "$LIBGUESTFS_PATH/supermin.d"
     touch made/README.fixed; cp -r made "$0"`;
   await must([...await guestfsEnvironment(), "sh", "-ec", script, await host.path(path)], {
     cwd: work.path,
