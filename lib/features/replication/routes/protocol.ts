@@ -197,9 +197,9 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
     summary: "Begin a transfer",
     request: protocol.Begin,
     answer: protocol.Begun,
-  }, async (service, remote, { uuid, body }) => {
+  }, async (service, remote, { uuid, body, exchange }) => {
     if (remote.quota > 0) await service.loadReplicas();
-    return await service.receiver.begin(remote, uuid, body);
+    return await service.receiver.begin(remote, uuid, body, exchange.startedMs);
   });
 
   add(

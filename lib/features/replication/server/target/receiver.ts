@@ -75,11 +75,24 @@ export class Receiver {
     return this.#verdicts.get(vm)?.obstacle ?? "";
   }
 
-  /** Begins a session, and ends any earlier one. @throws VirtxError conflict: the sender is outdated */
-  async begin(remote: Remote, vm: string, request: z.DataOf<typeof Begin>): Promise<z.DataOf<typeof Begun>> {
+  /**
+   * Begins a session, and ends any earlier one.
+   * @param requestedAt when the request arrived, on the monotonic clock
+   * @throws VirtxError conflict: the sender is outdated, or a later request has begun a session
+   */
+  async begin(
+    remote: Remote,
+    vm: string,
+    request: z.DataOf<typeof Begin>,
+    requestedAt: number,
+  ): Promise<z.DataOf<typeof Begun>> {
     const replicas = this.#replicas;
     return await replicas.exclusively(vm, "receive a replica", async () => {
       await this.#site.work.requireStorage("receive a replica");
+      // The request of a cycle that its sender has interrupted may be overtaken by that of the next one.
+      if ((replicas.sessions.get(vm)?.requestedAt ?? 0) > requestedAt) {
+        throw new VirtxError("conflict", "a later transfer has begun");
+      }
       const record = await this.#admit(remote, vm, request);
       await replicas.endSession(vm);
       this.#failures.delete(vm);
@@ -98,7 +111,7 @@ export class Receiver {
       const lostState = request.verifies && latest ? await store.damagedState(latest) : [];
       const parts = [...damaged.map(({ path }) => path), ...lostState.map((part) => PART_NAMES[part])];
       await replicas.summarise(record, manifest);
-      replicas.sessions.set(vm, { session, record, usedAt: performance.now() });
+      replicas.sessions.set(vm, { session, record, requestedAt, usedAt: performance.now() });
       return {
         session: session.id,
         point: latest?.id,

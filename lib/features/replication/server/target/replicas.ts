@@ -24,6 +24,8 @@ export interface Summary extends Pick<Progress, "points" | "verified" | "order" 
 export interface OpenSession {
   readonly session: Session;
   record: Replication;
+  /** When the request that began it arrived, on the monotonic clock. */
+  readonly requestedAt: number;
   /** When its sender was last heard of, on the monotonic clock. */
   usedAt: number;
   /** The point that it has ended with. Only a takeover may follow, and the memory for that. */
