@@ -52,6 +52,8 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
       remote: Remote,
       input: Input<Query, Body>,
       incoming: IncomingRequest,
+      /** On the monotonic clock, before anything was awaited. */
+      arrivedAt: number,
     ) => Promise<object | void>,
   ): void {
     endpoints.add<Query, Body>({
@@ -68,6 +70,7 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
       answers: { 200: { description: "Done", schema: answer } },
       failures: [...failures, "unauthenticated"],
     }, async (input) => {
+      const arrivedAt = performance.now();
       const { request: { headers }, exchange } = input;
       const credential = headers.get(protocol.CREDENTIAL_HEADER);
       if (credential === null) throw new VirtxError("unauthenticated", "This needs the key of a remote");
@@ -83,7 +86,7 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
       const id = headers.get(protocol.REQUEST_HEADER);
       const incoming = requests.arrive(id);
       requests.charge(Number(headers.get("content-length")), Number(headers.get(protocol.BITRATE_HEADER)));
-      const work = (): Promise<object | void> => handle(service, remote, input, incoming);
+      const work = (): Promise<object | void> => handle(service, remote, input, incoming, arrivedAt);
       // A binary body has yet to arrive, and only a copy that is complete may be the one that runs.
       const result = await (operation.hasBinaryBody ? work() : incoming.once(work));
       const response = respondJson(200, result ?? {});
@@ -197,9 +200,9 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
     summary: "Begin a transfer",
     request: protocol.Begin,
     answer: protocol.Begun,
-  }, async (service, remote, { uuid, body, exchange }) => {
+  }, async (service, remote, { uuid, body }, _incoming, arrivedAt) => {
     if (remote.quota > 0) await service.loadReplicas();
-    return await service.receiver.begin(remote, uuid, body, exchange.startedMs);
+    return await service.receiver.begin(remote, uuid, body, arrivedAt);
   });
 
   add(
