@@ -42,9 +42,10 @@ export async function findLeftDisks(
       }
       continue;
     }
-    const [moved] = outlivesVm(disk)
-      ? await records.keptDisks((other) => other.id !== undefined && isSuccessors(records, other, vm, disk))
-      : [];
+    // A restore gives a copy the same ID. So what this VM itself has left at another path has other data.
+    const isMoved = (other: LastOwner): boolean =>
+      other.id !== undefined && other.vm !== vm.uuid && isSuccessors(records, other, vm, disk);
+    const [moved] = outlivesVm(disk) ? await records.keptDisks(isMoved) : [];
     changes.set(path, moved?.path);
     const why = owner ? msg`the file there is now a disk of VM "${owner.name}"` : msg`it is no longer there`;
     warnings.push(

@@ -238,6 +238,20 @@ Deno.test("the identity of a disk", async (t) => {
     }
   });
 
+  await t.step("an undelete does not take the disk that the VM had before its restore", async () => {
+    await virtx(`vm create twice ${SMALL} ${DATA}`);
+    await virtx("vm backup twice");
+    const outdated = await lastDisk("twice");
+    await virtx("vm delete twice --storage --now --yes");
+    await virtx("backup restore twice");
+    const current = await lastDisk("twice");
+    await virtx("vm delete twice --storage --yes");
+    await Deno.remove(fileOf(current.path));
+    assert.match(await said("trash restore twice"), /is left out: it is no longer there/);
+    assert.deepEqual((await defOf("twice")).disks, []);
+    assert.deepEqual(await kept("twice"), [outdated.path]);
+  });
+
   await t.step("an undelete takes back a file that another VM has only borrowed", async () => {
     await newFile("/vms/ds/lent.qcow2");
     await virtx(`vm create lender ${SMALL} --disk /vms/ds/lent.qcow2`);
