@@ -68,7 +68,7 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
       await problems.listed("pool_check_failed", /virtx storage check \/vms\/ds\/nas$/);
     }
     for (const host of hosts) await host.exec(["mount", "--bind", "/vms/export", POOL]);
-    await cli.shows("virtx storage list", /nas +ok/);
+    await cli.shows("virtx storage list", /nas +check failed/);
     await problems.mends("pool_check_failed", "Check pool");
   });
 
