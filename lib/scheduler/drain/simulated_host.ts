@@ -2,7 +2,7 @@
 /** A host for the dry run of a drain. It asks the real targets, and makes each change only in memory. */
 import { silentLogger } from "../../diagnostics/log.ts";
 import { Runstate } from "../../model/enums.ts";
-import { msg } from "../../model/message.ts";
+import { joinedMessages, msg, withFields } from "../../model/message.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
 import { isRule, type PlacementHost, type PlacementVm } from "../../placement/facts.ts";
 import { Placement } from "../../placement/placement.ts";
@@ -88,6 +88,6 @@ export function simulatedHost(real: DrainedHost, facts: PlacementFacts): Drained
  */
 function refusalIn({ host, obstacles }: MigrationVerdict): [string, MigrationObstacle][] {
   const hard = obstacles.filter((obstacle) => !obstacle.soft && !isRule(obstacle));
-  const message = hard.map(({ message }) => message).join(", and ");
-  return hard[0] ? [[host, { code: hard[0].code, message }]] : [];
+  const message = withFields("message", joinedMessages(hard, ", and "));
+  return hard[0] ? [[host, { code: hard[0].code, ...message }]] : [];
 }
