@@ -14,7 +14,8 @@ Deno.test("replication goes on through merges, growth, migrations and new settin
   const follows = async (isIncremental = true) => {
     await vm.write(2);
     const sent = await sites.sync(vm);
-    if (isIncremental) assert.ok(sent < 2.2 * BLOCK_BYTES, `${sent} bytes`);
+    // Each disk gets a block of data and one of zeros, which is only sent if it lies beside the data.
+    if (isIncremental) assert.ok(sent < 4.2 * BLOCK_BYTES, `${sent} bytes`);
     await sites.requirePoint(2, vm, vm.content);
   };
 
