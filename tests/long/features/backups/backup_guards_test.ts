@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CliHost } from "../../support/cli_host.ts";
-import { LabCluster } from "../../support/lab_cluster.ts";
-import { FAST_POLLING, TestLab } from "../../support/test_lab.ts";
+import { CliHost } from "../../../lab/support/cli_host.ts";
+import { LabCluster } from "../../../lab/support/lab_cluster.ts";
+import { FAST_POLLING, TestLab } from "../../../lab/support/test_lab.ts";
 
 const DISK = "/vms/ds/secret.qcow2";
 const SECRET = "11111111-2222-4333-8444-555555555555";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { TwoSites } from "../../support/two_sites.ts";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../../../support/bmc.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
