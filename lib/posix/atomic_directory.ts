@@ -106,8 +106,7 @@ export class AtomicDirectory {
 
   /** Removes a file durably. Returns whether there was one. */
   async remove(name: string): Promise<boolean> {
-    await this.#tidy();
-    return await this.#turns.run(name, async () => {
+    const wasThere = await this.#turns.run(name, async () => {
       if (!await this.#exists()) {
         await this.#requireStorage();
         return false;
@@ -119,6 +118,8 @@ export class AtomicDirectory {
       await this.#files.syncDirectory(parentOf(path));
       return removed;
     });
+    await this.#tidy();
+    return wasThere;
   }
 
   /** Renames a file durably. Replaces an existing one. */
