@@ -38,8 +38,9 @@ async function seen(terminal: LabTerminal, typed: string, pattern: RegExp) {
   }
 }
 
-/** Types a line, and waits for its output. */
+/** Types a line at the prompt, and waits for its output. Typed earlier, it would be echoed too soon. */
 async function enter(terminal: LabTerminal, line: string, pattern: RegExp) {
+  await terminal.shows(/\] \$\s*$/);
   await terminal.line(line);
   return await seen(terminal, line, pattern);
 }
