@@ -117,7 +117,10 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
       if (step > opening.length) counts.set(name, (counts.get(name) ?? 0) + 1);
       await world.pick(choicesOf(world, name))();
       await siteOf(world, name).verify();
-      if (step % PROGRESS_STEPS === 0) print(`${step} steps\n`);
+      if (step % PROGRESS_STEPS === 0) {
+        const untried = names.filter((name) => counts.get(name) === 0);
+        print(`${step} steps; without a turn: ${untried.join(", ") || "none"}\n`);
+      }
     }
     position = "the final recovery";
     for (const vm of world.model.awayVms()) await switchOver(world.remote, vm);
