@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { CliHost } from "../../support/cli_host.ts";
-import { FuseStorage } from "../../support/fuse_storage.ts";
-import { KnownVm } from "../../support/known_vm.ts";
-import { LabCluster } from "../../support/lab_cluster.ts";
-import { TestLab } from "../../support/test_lab.ts";
+import { CliHost } from "../../../lab/support/cli_host.ts";
+import { FuseStorage } from "../../../lab/support/fuse_storage.ts";
+import { KnownVm } from "../../../lab/support/known_vm.ts";
+import { LabCluster } from "../../../lab/support/lab_cluster.ts";
+import { TestLab } from "../../../lab/support/test_lab.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
 
 Deno.test("backups of a running VM on storage that fails", async (t) => {
