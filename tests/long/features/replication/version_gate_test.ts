@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { TOO_OLD_COMMIT, versionBefore } from "../../../long/support/version_before.ts";
+import { TOO_OLD_COMMIT, versionBefore } from "../../support/version_before.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { TwoSites } from "../../support/two_sites.ts";
-import { pairVault } from "../../support/vault_sites.ts";
+import { TwoSites } from "../../../lab/support/two_sites.ts";
+import { pairVault } from "../../../lab/support/vault_sites.ts";
 
 const TOO_OLD = /runs\s+a\s+virtxd\s+older\s+than\s+0\.7\.0;\s+upgrade\s+all\s+of\s+its\s+hosts/;
 
