@@ -22,9 +22,7 @@ Deno.test(`apt upgrades a stock Debian host from ${PREVIOUS_RELEASE.version} whi
   await using host = await StockHost.connect(lab.host());
   const steps = dependentSteps(t);
   const step = (name: string, run: () => Promise<void>) => steps(name, () => host.explaining(run));
-  const daemonVersion = async () =>
-    JSON.parse(await host.must("curl -fsS --unix-socket /run/virtxd/virtxd.sock localhost/hosts"))
-      .items[0].fields.version;
+  const daemonVersion = async () => JSON.parse(await host.must("virtx host list -o json"))[0].version;
   let vm: StockVm;
 
   await step("the package of the release runs a guest, and backs it up", async () => {
@@ -44,7 +42,7 @@ Deno.test(`apt upgrades a stock Debian host from ${PREVIOUS_RELEASE.version} whi
     await host.host.install(await present, `/root/${DEB_NAME}`);
     await host.must(await installLine("./virtxd"));
     await host.restarted(daemon);
-    await host.shows("curl -sS --unix-socket /run/virtxd/virtxd.sock localhost/readyz", /"ready":true/);
+    await host.shows("virtx cluster status >/dev/null && echo healthy", /healthy/);
     assert.equal(await daemonVersion(), project.version);
     assert.equal(await host.guests(), guests);
     await host.must("virtxd doctor >&2");
