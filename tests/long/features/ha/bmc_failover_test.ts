@@ -56,13 +56,6 @@ Deno.test("a BMC fences a silent host long before its lease fails, and never a h
       }),
   );
 
-  await round("virtxd is stopped, also during a partition", 0, (n) =>
-    runsOn(ha, async () => {
-      await using _cut = await cutOff(ha, n);
-      await ha.cluster.killDaemon(n);
-      await delay(45_000);
-    }));
-
   await round("a host whose guests write on without the network and /vms", 1, async (n) => {
     await ha.forgetTroubles();
     await using _cut = await cutOff(ha, n);

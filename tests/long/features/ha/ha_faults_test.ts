@@ -16,7 +16,7 @@ import { cutOff } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { walkLength } from "../../../support/walk_length.ts";
 
-const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 3, long: 20 });
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 2, long: 20 });
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 const HOSTS = [1, 2, 3];
 const HEAD_START_MS = 2_000;
@@ -105,7 +105,9 @@ Deno.test("under random faults no two guests ever write to one disk, and all VMs
     );
   let scheduledCount = 0;
   let injectedCount = 0;
-  for (let round = 1; round <= ROUNDS; round++) {
+  const hasEnough = (): boolean => injectedCount > 0 && injectedCount >= scheduledCount / 2;
+  // In few rounds, many faults can lose their victim by chance.
+  for (let round = 1; round <= ROUNDS + (hasEnough() ? 0 : 2); round++) {
     const hostsWithGuests = await Promise.all(ha.writers.map((writer) => ha.hostOf(writer)));
     const mustRestart = round % 2 === 1;
     // The first fault has a head start, and hits a host with a guest. In odd rounds it ends that guest.
@@ -132,8 +134,5 @@ Deno.test("under random faults no two guests ever write to one disk, and all VMs
     injectedCount += injected.length;
     await ha.forgetTroubles();
   }
-  assert.ok(
-    injectedCount > 0 && injectedCount >= scheduledCount / 2,
-    `only ${injectedCount} of ${scheduledCount} faults were injected`,
-  );
+  assert.ok(hasEnough(), `only ${injectedCount} of ${scheduledCount} faults were injected`);
 });

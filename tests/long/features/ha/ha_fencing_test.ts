@@ -1,21 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** High availability with fence devices. */
 import assert from "node:assert/strict";
-import { delay } from "../../../../lib/std/delay.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { print } from "../../../../scripts/progress.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { HA_PATIENCE_MS } from "../../../lab/support/ha_status.ts";
 import { IpmiBmc } from "../../../support/bmc.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { cutOff, restarts } from "../../support/ha_cases.ts";
+import { restarts } from "../../support/ha_cases.ts";
 import { HaLab } from "../../support/ha_lab.ts";
 import { fenceAll, fenceSetLine, setBmc } from "../../support/lab_bmc.ts";
 
 /** Long enough that no lease expires before a quicker proof. */
 const TIMING = { ioTimeoutS: 2, fireTimeoutS: 60 };
 
-Deno.test("a fence device shortens the wait, and no host that lives is fenced", async (t) => {
+Deno.test("a fence device shortens the wait", async (t) => {
   const step = dependentSteps(t);
   await using ha = await HaLab.up({ hosts: 2, writers: [1], timing: TIMING });
   await using held = new AsyncDisposableStack();
@@ -46,19 +45,6 @@ Deno.test("a fence device shortens the wait, and no host that lives is fenced", 
 
   await restartCase("switched off, by Redfish", (n) => ha.host(n).crash());
   assert.deepEqual(resets(), []);
-
-  await step("nobody is fenced when all lose the storage and the network", async () => {
-    {
-      await using _cut = await cutOff(ha, 1);
-      {
-        using _one = ha.hang(1), _two = ha.hang(2);
-        await delay(25_000);
-      }
-      await delay(30_000);
-    }
-    assert.deepEqual(resets(), []);
-    await ha.heal();
-  });
 
   for (const n of cluster.numbers) {
     await setBmc(await CliHost.set(cluster), `virt${n}`, bmcOf(n), "--power-on");

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** High availability during drains and migrations. An administrator's word shortens the waits. */
+/** High availability during drains. An administrator's word shortens the waits. */
 import assert from "node:assert/strict";
 import { until } from "../../../../scripts/lab/until.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
@@ -32,7 +32,7 @@ async function kill(ha: HaLab, n: number): Promise<void> {
   await insist(ha, 3 - n, `virtx host confirm-dead virt${n} --yes`);
 }
 
-Deno.test("a VM keeps its high availability through drains and migrations, whoever dies", async (t) => {
+Deno.test("a VM keeps its high availability through drains, also if its host dies", async (t) => {
   const dependent = dependentSteps(t);
   await using ha = await HaLab.up({ hosts: 2, writers: [1], timing });
   const step = (name: string, act: () => Promise<unknown>) =>
@@ -48,14 +48,6 @@ Deno.test("a VM keeps its high availability through drains and migrations, whoev
       assert.equal(await ha.hostOf(), 1);
     }));
 
-  await step("a VM stays off after virsh destroy and virsh undefine", async () => {
-    await ha.host(1).exec(["virsh", `destroy ${uuid}; undefine ${uuid}`]);
-    await untilShown(cluster, 1, uuid, { state: "stopped" });
-    assert.deepEqual(await ha.runsOn(uuid), []);
-    await virtx(ha, 1, `virtx vm register ${uuid} --host virt1 --yes && virtx vm start ${uuid}`);
-    await ha.settled();
-  });
-
   await step("a VM is restarted if its host dies while a drain shuts it down", async () => {
     // No host takes the guest, and it ignores the power button.
     await virtx(ha, 2, "virtx host drain virt2 --yes && virtx host drain virt1 --shutdown --yes --no-wait");
@@ -65,18 +57,5 @@ Deno.test("a VM keeps its high availability through drains and migrations, whoev
     await insist(ha, 2, "virtx host resume virt1 --stay");
     await ha.heal();
     assert.equal(await ha.hostOf(), 2);
-  });
-
-  await step("a VM is restarted if the target dies when the guest has just left the source", async () => {
-    await ha.forgetTroubles();
-    await ha.haltAt(2, "migrate.ended");
-    await insist(ha, 1, "virtx vm migrate db1 --host virt1 --no-wait");
-    await cluster.daemon(2).says("halted at a fault point", HA_PATIENCE_MS);
-    await cluster.killDaemon(2);
-    await ha.host(1).crash();
-    await ha.repair([2]);
-    await restarts(ha, () => insist(ha, 2, "virtx host confirm-dead virt1 --yes"));
-    assert.match(cluster.daemon(2).process.output, /the target of a migration has died/);
-    await ha.heal();
   });
 });

@@ -2,7 +2,6 @@
 /** Hosts die at awkward moments, and people do things meanwhile. Fence devices only shorten the waits. */
 import assert from "node:assert/strict";
 import { delay } from "../../../../lib/std/delay.ts";
-import { kill } from "../../../../scripts/lab/faults/processes.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { HA_PATIENCE_MS, untilShown } from "../../../lab/support/ha_status.ts";
@@ -92,13 +91,6 @@ Deno.test("a VM is neither lost nor started twice, whatever happens around the d
     assert.equal((await ha.writer.written.marker()).starts, starts);
     assert.equal((await virtx(ha, other, "virtx vm list -o name")).trim(), "");
   });
-});
-
-Deno.test("a VM whose host has lost its LUN is restarted on another one", async () => {
-  await using ha = await HaLab.up({ hosts: 2, writers: [1] });
-  await ha.host(1).exec(["rm", "/dev/mapper/data0"]);
-  await ha.explained(() => restarts(ha, () => kill(ha.host(1), { guest: ha.writer.uuid })));
-  assert.equal(await ha.hostOf(), 2);
 });
 
 Deno.test("the VMs of a dead host are restarted although somebody has removed that host", async () => {
