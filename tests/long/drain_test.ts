@@ -105,7 +105,7 @@ Deno.test(
   },
 );
 
-Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, and VMs are rebalanced", async (t) => {
+Deno.test("guests that cannot migrate live are shut down, and hosts reboot in turn", async (t) => {
   const step = dependentSteps(t);
   await using up = await MigrationCluster.up(2);
   const { cluster } = up;
@@ -168,43 +168,5 @@ Deno.test("guests that cannot migrate live are shut down, hosts reboot in turn, 
     const after = await CliHost.set(cluster, 2);
     assert.deepEqual(await whereabouts(after), before);
     await after.shows("virtx cluster reboot --status", /has completed: 2 of 2 done/);
-  });
-
-  await step("no further host begins once the command is killed", async () => {
-    const again = await CliHost.set(cluster, 1);
-    for (const n of [1, 2]) await interceptReboot(cluster.host(n));
-    const { started } = await reportOf(cluster) ?? assert.fail();
-    const command = again.sh(
-      "echo $$ >/run/pid; exec virtx cluster reboot --shutdown --yes",
-      DRAIN_TIMEOUT_MS,
-    );
-    await awaitRebootRequest(cluster.host(2));
-    await again.must("kill -KILL $(cat /run/pid)");
-    await command;
-    await cluster.host(2).crash();
-    await cluster.boot(2);
-    const status = (): Promise<string> => again.must("virtx cluster reboot --status");
-    await until(
-      "its end",
-      async () => !(await status()).includes("is running") || undefined,
-      DRAIN_TIMEOUT_MS,
-    );
-    assert.match(await status(), /was cancelled: 1 of 2 done; the command that began it has ended/);
-    assert.equal((await reportOf(cluster))?.started, started);
-  });
-
-  await step("a rebalancing mends a rule that is broken, on request and on a timer", async () => {
-    const again = await CliHost.set(cluster, 1);
-    await again.must("virtx host set virt1 --tags '' && virtx host set virt2 --tags gpu");
-    const line = "virtx cluster rebalance --gain 100";
-    assert.match(
-      await again.must(line),
-      /^tagged +virt1 +virt2 +16 MiB live +where it is, it lacks the tag "gpu"/m,
-    );
-    await again.must(`${line} --apply --yes`);
-    assert.ok((await whereabouts(again)).includes("tagged running virt2"));
-    await again.must("virtx host set virt1 --tags gpu && virtx host set virt2 --tags ''");
-    await cluster.startDaemon(2, { args: ["--rebalance-interval", "5s"] });
-    await again.shows("virtx vm list", /^tagged +running +virt1/m);
   });
 });

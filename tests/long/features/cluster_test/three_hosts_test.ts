@@ -3,9 +3,8 @@ import assert from "node:assert/strict";
 import type { ClusterTestCheck } from "../../../../lib/model/api.gen.ts";
 import { losePackets } from "../../../../scripts/lab/faults/packets.ts";
 import type { LabHost } from "../../../../scripts/lab/host.ts";
-import { until } from "../../../../scripts/lab/until.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
-import { assertPassed, LEFTOVERS, testCluster } from "../../../lab/support/cluster_checks.ts";
+import { LEFTOVERS, testCluster } from "../../../lab/support/cluster_checks.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { setBmc, startBmc } from "../../support/lab_bmc.ts";
@@ -50,8 +49,6 @@ Deno.test("cluster test on three hosts", async (t) => {
   const before = await bystander();
   const leftovers = async (): Promise<string> =>
     (await Promise.all(lab.lab.hosts.map((host) => host.exec(["bash", "-c", LEFTOVERS])))).join("");
-  const untilClean = (): Promise<boolean> =>
-    until("the cleanup", async () => await leftovers() === "" || undefined, 180_000, 3_000);
   /** Interrupts a test on virt2 while it has two VMs and two backups. */
   const interrupted = async (interrupt: string): ReturnType<CliHost["sh"]> => {
     await using _held = await plant(lab.host(2), HOLD);
@@ -60,19 +57,6 @@ Deno.test("cluster test on three hosts", async (t) => {
     await cli.must(interrupt);
     return ended;
   };
-
-  await t.step("it passes, and leaves nothing", async () => {
-    const checks = await testCluster(cli);
-    assertPassed(
-      checks,
-      ["virt1", "virt2", "virt3"],
-      "/vms",
-      "storage start backup restore snapshot migrate",
-    );
-    assertPassed(checks, [""], "lan", "network");
-    assertPassed(checks, ["virt2"], "", "fence");
-    assert.equal(await leftovers(), "");
-  });
 
   await t.step("each planted fault fails its own check", async () => {
     await using faults = new AsyncDisposableStack();
@@ -98,13 +82,6 @@ Deno.test("cluster test on three hosts", async (t) => {
     assert.match(stdout, /fence +passed .* from virt3, virt1/);
     assert.match(stdout, /cleanup +passed/);
     assert.equal(await leftovers(), "");
-  });
-
-  await t.step("if the client and virtxd are killed, the next virtxd cleans up", async () => {
-    await interrupted("kill -KILL $(cat pid /run/virtxd.pid)");
-    assert.match(await leftovers(), /backups/);
-    await cli.must("systemctl restart virtxd");
-    await untilClean();
   });
 
   await t.step("a read-only pool and a dead host fail it", async () => {

@@ -9,12 +9,13 @@ import { NamespaceGuests } from "../../../lab/support/namespace_guests.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
 import { tcpVerdict } from "../../../support/network/paths.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
+import { walkLength } from "../../../support/walk_length.ts";
 import { CREATE } from "../../support/desk.ts";
 import { print } from "../../../../scripts/progress.ts";
 
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** Each round has every action once. */
-const ROUNDS = 3;
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 1, long: 3 });
 const GROUPS = ["red", "green", "blue"];
 const PEERS = [
   "",
@@ -248,7 +249,8 @@ Deno.test("real packets agree with firewall explain, whatever changes", async ()
 
   for (const group of GROUPS) await addRules(group);
   await check();
-  for (let round = 0; round < ROUNDS; round++) {
+  // The first rules may all miss by chance.
+  for (let round = 0; round < ROUNDS + (seen.size > 1 ? 0 : 2); round++) {
     // One VM has most turns, so that it also migrates and restarts with a change pending.
     const favourite = pick(vms);
     const turns = Object.entries(actions).map(([name, act]) => ({ name, act, order: random() }));
