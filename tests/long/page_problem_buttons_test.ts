@@ -9,6 +9,7 @@ import { Runstate } from "../../lib/model/enums.ts";
 import { createDiskWriter } from "../lab/support/disk_writer.ts";
 import { assertPlainWords } from "../lab/support/plain_words.ts";
 import { startNetworkAgent } from "../lab/support/network_agent.ts";
+import { DrawnJobs } from "./support/drawn_jobs.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --memory 32MiB";
 const NEVER = "--schedule '0 0 29 2 *'";
@@ -76,14 +77,16 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     assert.deepEqual(await trashed(), ["old"]);
   });
 
-  await ui.job("a crashed VM is started", "/ui/", async () => {
+  const jobs = new DrawnJobs(ui);
+
+  jobs.add("a crashed VM is started", async () => {
     await cli.must(`virtx vm start web && kill $(cat /run/libvirt/qemu/${await lab.uuidOf("web")}.pid)`);
     await problems.listed("vm_crashed", /^Run virtx vm start web, or keep it off with virtx vm stop web$/);
     await problems.mends("vm_crashed", "Start");
     await cli.must("virtx vm kill web --yes");
   });
 
-  await ui.job("an isolation is mended, and ended", "/ui/", async () => {
+  jobs.add("an isolation is mended, and ended", async () => {
     await cli.must(`${CREATE} guest --disk size=8MiB --net bridge=br0 --start && virtx vm isolate guest`);
     const uuid = await lab.uuidOf("guest");
     await cli.must(`virsh domif-setlink ${uuid} $(virsh -q domiflist ${uuid} | awk '{print $1}') up`);
@@ -92,24 +95,20 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await cli.must("virtx vm kill guest --yes");
   });
 
-  await ui.job("an unfiltered NIC is adopted", "/ui/", async () => {
+  jobs.add("an unfiltered NIC is adopted", async () => {
     await cli.must(`${CREATE} front --disk size=8MiB --net bridge=br0 --custom tier=front &&
       virtx firewall create front --tag tier=front`);
     await problems.mends("nic_unfiltered", "Adopt NICs");
   });
 
-  await ui.job(
-    "a VM that is too large gets less memory, and no advice about other hosts",
-    "/ui/",
-    async () => {
-      await cli.must("virtx vm create -q huge --cpu-model maximum --memory 2TiB --disk size=8MiB");
-      const { remedy } = await problems.listed("vm_too_large");
-      assert.match(remedy, /^Give VM "huge" less than .* with virtx vm update huge --memory SIZE$/);
-      await problems.mends("vm_too_large", "Edit VM", () => problems.setMemory("64 MiB"));
-    },
-  );
+  jobs.add("a VM that is too large gets less memory, and no advice about other hosts", async () => {
+    await cli.must("virtx vm create -q huge --cpu-model maximum --memory 2TiB --disk size=8MiB");
+    const { remedy } = await problems.listed("vm_too_large");
+    assert.match(remedy, /^Give VM "huge" less than .* with virtx vm update huge --memory SIZE$/);
+    await problems.mends("vm_too_large", "Edit VM", () => problems.setMemory("64 MiB"));
+  });
 
-  await ui.job("a backup job is made to select its VM again", "/ui/", async () => {
+  jobs.add("a backup job is made to select its VM again", async () => {
     await cli.must(`set -e; ${CREATE} shop --disk size=1MiB
       virtx backup job set dbs --selector name=shop ${NEVER}; virtx backup job run dbs`);
     await cli.shows("virtx backup list shop -o wide", /job dbs/);
@@ -119,14 +118,14 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await problems.mends("backup_job_empty", "Edit job", () => problems.confirm({ "Name contains": "web" }));
   });
 
-  await ui.job("a VM that virsh has undefined is registered again", "/ui/", async () => {
+  jobs.add("a VM that virsh has undefined is registered again", async () => {
     await cli.must(
       `${CREATE} lost --disk size=1MiB && virsh undefine $(virtx vm get lost -o 'template={uuid}')`,
     );
     await problems.mends("vm_undefined", "Register VM");
   });
 
-  await ui.job("a network is checked once its uplink is back", "/ui/", async () => {
+  jobs.add("a network is checked once its uplink is back", async () => {
     await cli.must(`set -e; ip link add spare type bridge; ip link set spare up
       virtx network create lan --bridge spare; ${CREATE} lan1 --disk size=1MiB --net lan --start
       ip link del spare`);
@@ -137,7 +136,7 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await cli.must("virtx vm kill lan1 --yes");
   });
 
-  await ui.job("a backup target is checked once it is back", "/ui/", async () => {
+  jobs.add("a backup target is checked once it is back", async () => {
     await cli.must(`set -e; mkdir -p /vms/ds/offsite
       echo a-long-password | virtx backup target add usb /vms/ds/offsite/repo
       mv /vms/ds/offsite/repo/config /vms/ds/offsite/; ! virtx backup target check usb`);
@@ -146,48 +145,46 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await problems.mends("backup_target_failed", "Check target");
   });
 
-  await ui.job(
-    "a refusal, a failed operation and each screen are in the web UI's words",
-    "/ui/",
-    async () => {
-      await cli.sh(`${CREATE} tagged --disk size=1MiB --net bridge=br0,vlan=20`);
-      await cli.sh(`${CREATE} twin --disk path=/vms/ds/missing.qcow2,man=unmanaged`);
-      await cli.must("virtx vm backup web");
-      await page.goto("/ui/operations");
-      await sees(page, /Add network/);
-      await sees(page, /\(VLAN 20\), and connect the NIC to it with “Network”/);
-      await ui.look("words-operations");
-      await page.goto("/ui/backups/list");
-      await ui.press("Restore web");
-      await sees(dialog, /The replaced disks go to the trash for \d+ hours/);
-      await ui.look("words-restore");
-      const web = `vms/${await lab.uuidOf("web")}`;
-      for (
-        const path of [
-          ...[
-            "",
-            "vms",
-            "hosts",
-            "operations",
-            "storage/pools",
-            "storage/trash",
-            "backups/list",
-            "backups/jobs",
-          ],
-          ...["backups/report", "networks/list", "ha/status", web, `${web}/backups`, `${web}/activity`],
-        ]
-      ) {
-        await page.goto(`/ui/${path}`);
-        await ui.settled();
-        await assertPlainWords(page);
-      }
-    },
-  );
+  jobs.add("a refusal, a failed operation and each screen are in the web UI's words", async () => {
+    await cli.sh(`${CREATE} tagged --disk size=1MiB --net bridge=br0,vlan=20`);
+    await cli.sh(`${CREATE} twin --disk path=/vms/ds/missing.qcow2,man=unmanaged`);
+    await cli.must("virtx vm backup web");
+    await page.goto("/ui/operations");
+    await sees(page, /Add network/);
+    await sees(page, /\(VLAN 20\), and connect the NIC to it with “Network”/);
+    await ui.look("words-operations");
+    await page.goto("/ui/backups/list");
+    await ui.press("Restore web");
+    await sees(dialog, /The replaced disks go to the trash for \d+ hours/);
+    await ui.look("words-restore");
+    const web = `vms/${await lab.uuidOf("web")}`;
+    for (
+      const path of [
+        ...[
+          "",
+          "vms",
+          "hosts",
+          "operations",
+          "storage/pools",
+          "storage/trash",
+          "backups/list",
+          "backups/jobs",
+        ],
+        ...["backups/report", "networks/list", "ha/status", web, `${web}/backups`, `${web}/activity`],
+      ]
+    ) {
+      await page.goto(`/ui/${path}`);
+      await ui.settled();
+      await assertPlainWords(page);
+    }
+  });
 
-  await ui.job("a hung guest is killed", "/ui/", async () => {
+  jobs.add("a hung guest is killed", async () => {
     const uuid = await lab.uuidOf("web");
     await cli.must(`virtx vm start web && kill -STOP $(cat /run/libvirt/qemu/${uuid}.pid)`);
     await cli.sh("virtx vm pause web");
     await problems.mends("vm_unresponsive", "Kill");
   });
+
+  await jobs.run(3);
 });

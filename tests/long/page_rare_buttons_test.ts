@@ -9,6 +9,7 @@ import { pageLab, sees } from "../lab/support/page_lab.ts";
 import { ProblemButtons } from "../lab/support/problem_buttons.ts";
 import { FAST_POLLING } from "../lab/support/test_lab.ts";
 import { addressTowards } from "../support/smtp_server.ts";
+import { DrawnJobs } from "./support/drawn_jobs.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --disk size=8MiB";
 const SMALL_POOL = "/vms/ds/small";
@@ -21,7 +22,9 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
   const ui = new PageJobs(t, lab.browser, page);
   const problems = new ProblemButtons(ui, () => cluster.daemon(1));
 
-  await ui.job("overcommitted memory leads to the largest VM", "/ui/", async () => {
+  const jobs = new DrawnJobs(ui);
+
+  jobs.add("overcommitted memory leads to the largest VM", async () => {
     const totalMiB = Number(await cli.must("awk '/MemTotal/ { print int($2 / 1024) }' /proc/meminfo"));
     for (const [name, share] of [["small", 0.5], ["large", 0.7]] as const) {
       await cli.must(`virsh autostart $(${CREATE} ${name} --memory ${Math.floor(share * totalMiB)}MiB)`);
@@ -31,7 +34,7 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cli.must("virtx vm delete small large --storage --now --yes");
   });
 
-  await ui.job("a guest that a restart has left off is kept off", "/ui/", async () => {
+  jobs.add("a guest that a restart has left off is kept off", async () => {
     await cli.must(`set -e; ip link add spare type bridge; ip link set spare up
       ${CREATE} web --memory 32MiB --net bridge=spare --start; virtx vm restart web --no-wait`);
     const uuid = await lab.uuidOf("web");
@@ -42,7 +45,7 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cluster.daemon(1).until(uuid, Runstate.poweroff);
   });
 
-  await ui.job("a drain that has nowhere to go is given up", "/ui/", async () => {
+  jobs.add("a drain that has nowhere to go is given up", async () => {
     await cli.must(`${CREATE} stays --memory 32MiB --start`);
     await cli.sh("virtx host drain virt1 --yes --no-wait");
     await problems.listed(
@@ -53,7 +56,7 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cli.must("virtx vm kill stays --yes");
   });
 
-  await ui.job("a receiver that is back is tested", "/ui/", async () => {
+  jobs.add("a receiver that is back is tested", async () => {
     const hostname = await addressTowards(cli.host.address);
     let status = 500;
     await using receiver = Deno.serve(
@@ -69,7 +72,7 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cli.must("virtx notify delete ops --yes && virtx vm stop db");
   });
 
-  await ui.job("an account whose password is stolen is reset", "/ui/", async () => {
+  jobs.add("an account whose password is stolen is reset", async () => {
     const [login] = await enrolledAccount(cluster.daemon(1), "eve");
     for (let attempt = 0; attempt <= FREE_FAILURES; attempt++) {
       await assert.rejects(cluster.daemon(1).json("POST", "/login", { ...login, passcode: "000000" }));
@@ -94,7 +97,7 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
   await cli.must(`mkdir ${SMALL_POOL} && mount -t tmpfs -o size=160m small ${SMALL_POOL}`);
   await cli.shows("virtx storage list", /small +ok/);
 
-  await ui.job("a disk whose copy waits for room is moved", "/ui/", async () => {
+  jobs.add("a disk whose copy waits for room is moved", async () => {
     await backedUp("shop");
     await cli.must(`virtx backup restore shop --name shop2 --pool ${SMALL_POOL} --live --bandwidth 2MiB`);
     await cli.must(
@@ -104,14 +107,14 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cli.must(`rm ${SMALL_POOL}/filler; virtx vm kill shop2 --yes`);
   });
 
-  await ui.job("a disk from a damaged backup is accepted by a move", "/ui/", async () => {
+  jobs.add("a disk from a damaged backup is accepted by a move", async () => {
     await cli.must(`qemu-io -c 'write -q -P 9 60M 512' ${await backedUp("blog")}`);
     await cli.must("virtx backup restore blog --name blog2 --live");
     await problems.mends("disk_source_damaged", "Move disk", () => moveDiskTo(SMALL_POOL));
     await cli.must("virtx vm kill blog2 --yes");
   });
 
-  await ui.job("low memory leads to the largest guest", "/ui/", async () => {
+  jobs.add("low memory leads to the largest guest", async () => {
     await cli.must(`${CREATE} hog --memory 256MiB --start`);
     // The lab's hosts share the machine's memory, so the kernel's answer is replaced.
     await cli.must(`set -e; sed 's/^MemAvailable:.*/MemAvailable: 65536 kB/' /proc/meminfo >/run/meminfo
@@ -123,8 +126,8 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     });
   });
 
-  await ui.job("a file in the trash that nobody has deleted is restored", "/ui/", async () => {
-    await cli.must(`set -e; virtx trash empty --all --yes
+  jobs.add("a file in the trash that nobody has deleted is restored", async () => {
+    await cli.must(`virtx trash empty --all --yes; set -e
       ${CREATE} old --memory 32MiB; virtx vm delete old --storage --yes
       for file in /vms/ds/.virtxd/trash/*/0; do echo other >> $file; done`);
     await page.goto("about:blank"); // a page would fail to load its scripts
@@ -133,4 +136,6 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await cluster.startDaemon(1);
     await problems.mends("trash_foreign_file", "Restore from the trash");
   });
+
+  await jobs.run(3);
 });

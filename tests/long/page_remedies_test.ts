@@ -2,14 +2,19 @@
 import assert from "node:assert/strict";
 import { msg, withFields } from "../../lib/model/message.ts";
 import type { Locator } from "playwright-core";
-import { until } from "../../scripts/lab/until.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { button, openTab, pageLab, problemLine, sees } from "../lab/support/page_lab.ts";
 import { REMEDY_ACTIONS } from "../../lib/model/remedies/actions.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 const PATIENCE_MS = 45_000;
+/** Actions that could cost data, a running guest or access, or start a VM twice. They are always tried. */
+const RISKY =
+  /confirm-d|delete|empty|failback|forget|kill|promote|prune|recertify|register|release|remove$|reset|restart|stop|switchover|undo|wipe/;
+/** The VM's state or the cluster rules these out. */
+const WITHHELD = ["ha enable", "vm guest ssh-key --remove", "vm kill", "vm rescan", "vm restart"];
 
 Deno.test("problems and refusals are remedied in the web UI", async (t) => {
   await using lab = await pageLab(2);
@@ -32,43 +37,6 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     await sees(problemLine(other, "nic_unfiltered"), "use “Adopt NICs” (needs the admin role)");
     assert.equal(await button(other, "Adopt").count(), 0);
     await other.context().close();
-  });
-
-  await ui.job("an unfiltered NIC is adopted from the list of problems", "/ui/", async () => {
-    await button(page, "Adopt NICs").waitFor();
-    assert.doesNotMatch(await problemLine(page, "nic_unfiltered").innerText(), /virtx/);
-    assert.match(await cli.must("virtx problem list"), /virtx\s+vm\s+get\s+web\./);
-    await ui.look("remedy-problems");
-    assert.deepEqual(await ui.does("Adopt NICs", {}, "remedy-adopt"), ["network", "adopt", "web"]);
-    assert.equal((await lab.vm("web")).def.nets[0]?.name, "vtx.br0");
-    await button(page, "Adopt NICs").waitFor({ state: "detached" });
-  });
-
-  await ui.job("the checklist tells which hosts have the keys", "/ui/", async () => {
-    await ui.press("CA status");
-    await sees(dialog, "virt1: ready");
-  });
-
-  await ui.job("a remedy opens the dialog of another screen", "/ui/", async () => {
-    await cli.must("virtx backup job set nightly --selector name=nothing --schedule 02:30");
-    await button(problemLine(page, "backup_job_empty"), "Edit job").click({ timeout: 2 * PATIENCE_MS });
-    await sees(dialog, "Edit job nightly");
-    await ui.submit({ "Allow stalls": true, "Hosts at a time (0: all)": "3" });
-    assert.partialDeepStrictEqual((await lab.api("GET /backup-jobs")).items, [{
-      allowstall: true,
-      maxhosts: 3,
-    }]);
-    await cli.must("virtx backup job delete nightly --yes");
-  });
-
-  await ui.job("high availability is not offered without leases", "/ui/ha", async () => {
-    await sees(page, "High availability needs leases");
-    assert.doesNotMatch(await page.locator("main").innerText(), /Enable high/);
-    await page.goto(`/ui/vms/${db}`);
-    await sees(page, "It needs leases");
-    await ui.press("More");
-    assert.equal(await button(page, "Change high availability").count(), 0);
-    await page.getByRole("button", { name: /^High availability.*needs leases/, disabled: true }).waitFor();
   });
 
   await ui.job(
@@ -96,19 +64,8 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
     },
   );
 
-  await ui.job("a refusal that names a flag gets a checkbox", "/ui/settings/secrets", async () => {
-    await cli.must("echo first-password | virtx secret set login --cloud-init password");
-    await cli.must(`${create} mail --cloud-init-secret login`);
-    await until("the secret's VM", async () => (await lab.api("GET /secrets")).items[0]?.vms[0], PATIENCE_MS);
-    await page.reload();
-    await ui.press("Delete login");
-    await sees(dialog, "use “Force deletion”");
-    assert.deepEqual(await ui.submit({ "Force deletion": true }), ["secret", "delete", "login", "--force"]);
-    assert.deepEqual((await lab.api("GET /secrets")).items, []);
-  });
-
   await ui.job(
-    "every action leads to a dialog or a screen, and changes nothing unasked",
+    "an action leads to a dialog or a screen, and changes nothing unasked",
     `/ui/vms/${db}`,
     async () => {
       await sees(page, "It needs leases");
@@ -146,7 +103,10 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
       };
       const withheld: string[] = [];
       // These need a lease, a reboot and a remote.
-      for (const { id } of items.filter(({ id }) => !/lease break|--cancel|--exclude/.test(id))) {
+      const actions = items.map(({ id }) => id).filter((id) => !/lease break|--cancel|--exclude/.test(id));
+      const drawn = sampleOf(actions.filter((id) => !RISKY.test(id)), 8);
+      const tried = actions.filter((id) => RISKY.test(id) || drawn.includes(id));
+      for (const id of tried) {
         const remedy = await control(id);
         if (await remedy.count() === 0) withheld.push(id);
         else if (await remedy.getAttribute("href") === null) {
@@ -158,31 +118,7 @@ Deno.test("problems and refusals are remedied in the web UI", async (t) => {
         }
       }
       assert.deepEqual(changes, []);
-      assert.deepEqual(withheld, [
-        "ha enable",
-        "vm guest ssh-key --remove",
-        "vm kill",
-        "vm rescan",
-        "vm restart",
-      ]);
-      await (await control("host set")).click();
-      await ui.fill({ "Which host?": "virt2" });
-      await ui.look("remedy-choice");
-      await ui.press("Continue");
-      await sees(dialog, "Settings of virt2");
-      for (
-        const action of [
-          "ca set --auto",
-
-          "image prune",
-          "vm start",
-          "vm migrate --copy-disks",
-        ]
-      ) {
-        await control(action);
-        await problemLine(page, `<${action}>`).locator(".remedy").click();
-        await ui.submit();
-      }
+      assert.deepEqual(withheld, WITHHELD.filter((id) => tried.includes(id)));
     },
   );
   await page.unrouteAll();

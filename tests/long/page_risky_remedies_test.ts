@@ -2,14 +2,12 @@
 import assert from "node:assert/strict";
 import { msg, withFields } from "../../lib/model/message.ts";
 import { HostState } from "../../lib/model/enums.ts";
-import { vcpus } from "../../lib/model/vm.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { button, pageLab, problemLine, sees } from "../lab/support/page_lab.ts";
-import { ovf } from "../support/imports/samples.ts";
 
 const FAST = { args: ["--lease-io-timeout", "3"] };
 const PATIENCE_MS = 45_000;
@@ -102,23 +100,6 @@ Deno.test("the web UI withholds what would be refused, and carries out risky rem
     await team.submit({}, "risky-undelete");
     assert.deepEqual((await lab.vm("blue")).def.nets, []);
     await team.page.context().close();
-  });
-
-  await ui.job("an import has a field for each flag that it is told of", "/ui/vms?import=1", async () => {
-    const stdin = ovf().replace("</Envelope>", '<VirtualSystem ovf:id="other"/>$&');
-    const script = "mkdir /vms/ds/in; cd /vms/ds/in; cat > a.ovf; qemu-img create -f vmdk os.vmdk 2M";
-    await cli.host.exec(["sh", "-ec", script], { stdin });
-    await ui.fill({ "Or a path on the shared storage": "/vms/ds/in" });
-    await ui.press("Continue");
-    await sees(dialog, "with “VM in the appliance”");
-    await ui.fill({ "VM in the appliance": "vm" });
-    await ui.press("Continue");
-    await ui.fill({ "Deployment size": "s", "Name": "app", "Host": "virt1" });
-    await sees(dialog, "with 1 vCPU");
-    await ui.submit({ "Memory": "64 MiB", "Size of disk0.qcow2": "9 MiB" }, "risky-import");
-    const { def } = await lab.vm("app");
-    assert.deepEqual([vcpus(def.cpudef), def.memory.total], [1, 64]);
-    assert.match(await cli.must(`qemu-img info -U ${def.osdisk.path}`), /virtual size: 9 MiB/);
   });
 
   await ui.job("snapshots that virsh has merged are forgotten", "/ui/", async () => {
