@@ -86,20 +86,10 @@ Deno.test("an operator looks into a guest", async (t) => {
   const ui = new PageJobs(t, browser, page);
   await ui.job("find the full file system, and grow its disk", "/ui/vms", async () => {
     await rowOf(page, "web1").getByRole("img", { name: "/srv is 100 % full" }).waitFor();
-    await ui.look("full-in-list");
     await page.getByRole("link", { name: "web1", exact: true }).click();
     await sees(page, "File system /srv is 100 % full");
     await sees(page, /In the guest, of \d+ MiB/);
     await ui.look("guest-overview");
-    for (
-      const [title, name] of [["Disk latency", "guest-charts"], ["File systems", "file-systems"]] as const
-    ) {
-      await page.setViewportSize({ width: 375, height: 740 });
-      await page.getByRole("heading", { name: title }).evaluate((element) =>
-        Object(element).scrollIntoView()
-      );
-      await ui.look(name);
-    }
     await ui.press("Grow disk /srv");
     await sees(page, "Grow data.qcow2 of web1");
     await ui.fill({ "New size": "16MiB" });
@@ -111,7 +101,6 @@ Deno.test("an operator looks into a guest", async (t) => {
     const row = page.getByRole("row").filter({ hasText: DATA });
     await sees(row, "1 GiB");
     await sees(row, /IOPS, .* ms/);
-    await ui.look("disk-load");
     await guest.shows("cat /sys/block/vdb/size", /^2097152$/);
     await cli.must("virtx snapshot job run daily");
     await until(

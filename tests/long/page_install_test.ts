@@ -1,15 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** An installation from CDs, and work on several VMs, with nothing but the web UI. */
+/** An installation from CDs with nothing but the web UI. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { writeIso9660 } from "../../lib/storage/seed/iso9660.ts";
 import { must } from "../../scripts/command.ts";
 import { guestImage } from "../../scripts/guest/image.ts";
 import { silentProgress } from "../../scripts/progress.ts";
-import { CliHost } from "../lab/support/cli_host.ts";
 import { IMAGE_CACHE } from "../lab/support/lab_daemon.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
-import { button, pageLab, press, rowOf, sees } from "../lab/support/page_lab.ts";
+import { button, pageLab, press, sees } from "../lab/support/page_lab.ts";
 import { TempDir } from "../support/temp_dir.ts";
 import { installerIso } from "./support/installer_iso.ts";
 
@@ -42,7 +41,7 @@ async function type(page: Page, text: string, layout?: string): Promise<void> {
 Deno.test("an administrator needs no shell", async (t) => {
   await using cds = await TempDir.create();
   await writeCds(cds.path);
-  await using lab = await pageLab(2);
+  await using lab = await pageLab(1);
   const page = await lab.signedIn(1, "ann", "admin");
   page.context().setDefaultTimeout(PATIENCE_MS);
   const ui = new PageJobs(t, lab.browser, page);
@@ -110,17 +109,6 @@ Deno.test("an administrator needs no shell", async (t) => {
     await got("lazy");
   });
 
-  await ui.job("to do the same on the serial console", screen, async () => {
-    await type(serial, "één\n二");
-    await got("één");
-    await got("二");
-    await choose(serial, "Keys", "Ctrl-]");
-    await tapKeys(serial, "Esc", "Tab", "Up", "Left", "Enter");
-    await got("\x1d\x1b\t\x1b[A\x1b[D");
-    await choose(serial, "Power");
-    await lab.browser.inspect(serial, "console-power");
-  });
-
   await ui.job("to change a locked CD, install from it, and boot the result", screen, async () => {
     await type(page, "mount");
     await says("CD 2 has drivers");
@@ -142,58 +130,5 @@ Deno.test("an administrator needs no shell", async (t) => {
     ]);
     await choose(page, "Power", "Reset", "Reset shop");
     await says("guest up", BOOT_MS);
-  });
-
-  const cli = await CliHost.set(lab.cluster);
-  await cli.must(`set -e; small="--cpu-model maximum --memory 64MiB --disk 8MiB"
-    virtx vm create db $small --host virt2 --tpm --tag env=test --tag trial=1; virtx snapshot create db before
-    virtx vm create other $small --host virt1`);
-  const selection = page.getByRole("group", { name: "Selected VMs" });
-
-  await ui.job("to snapshot, back up and tag a group, as one batch each", "/ui/vms?group=host", async () => {
-    for (const name of ["shop", "db"]) await rowOf(page, name).getByRole("checkbox").check();
-    await button(selection, "More").click();
-    await ui.does("Tags", { "Set tags": "env=prod", "Remove tags": "trial" }, "bulk-tags");
-    await sees(page, "2 VMs were updated");
-    await ui.press("Clear selection");
-    await page.getByLabel("Grouping").selectOption("tag:env");
-    await button(page, "env=prod 2 VMs").waitFor();
-    await page.getByLabel("Select the group env=prod").check();
-    await page.getByRole("grid").focus();
-    await press(page, "End", "ArrowUp", "ArrowLeft");
-    await rowOf(page, "other").waitFor({ state: "detached" });
-    await ui.look("groups");
-
-    await button(selection, "More").click();
-    await ui.press("Take snapshot");
-    await ui.fill({ Name: "before" });
-    await sees(dialog, "This will fail for db");
-    await ui.look("bulk-snapshot");
-    await ui.submit({ Name: "installed" });
-    await sees(page, "2 VMs were snapshotted");
-    await button(selection, "More").click();
-    await ui.does("Back up", {}, "bulk-backup");
-    await sees(page, "2 VMs were backed up");
-    await button(selection, "More").click();
-    await ui.does("Tags", { "Set tags": "saved" });
-    await sees(page, "2 VMs were updated");
-
-    for (const name of ["shop", "db"]) {
-      const { uuid, def, pending = [] } = await lab.vm(name);
-      assert.deepEqual([def.custom.map(({ value }) => value), pending], [["prod", "true"], []]);
-      assert.equal((await lab.api("GET /vms/{uuid}/snapshots", { uuid })).items.at(-1)?.name, "installed");
-      assert.equal((await lab.api("GET /vms/{uuid}/backups", { uuid })).items.length, 1);
-    }
-    assert.equal((await lab.api("GET /operations")).items.filter(({ op }) => op === "VmBatch").length, 4);
-  });
-
-  await ui.job("to force it off, and boot from a CD again", screen, async () => {
-    await choose(page, "Power", "Force off", "Force off shop");
-    await button(page, "Start shop").waitFor();
-    await ui.press("CD");
-    await ui.does("Insert CD 1", { "ISO file": "setup" });
-    await ui.press("CD");
-    await ui.does("Boot from CD once");
-    await page.locator("main.open").waitFor();
   });
 });

@@ -12,6 +12,7 @@ import { freePort } from "../support/free_port.ts";
 import { run } from "../support/run.ts";
 import { SecuredDaemon } from "../support/secured_daemon.ts";
 import { TempDir } from "../support/temp_dir.ts";
+import { IS_LONG } from "../support/walk_length.ts";
 import { CLIENT_SECRET, PASSWORD, startKeycloak, TOKEN_S } from "./support/keycloak.ts";
 
 Deno.test("Chromium signs in by a link and at Keycloak, under the site's own name", async (t) => {
@@ -54,7 +55,8 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
   });
 
   await Deno.writeTextFile(dir.at("secret"), CLIENT_SECRET);
-  for (const client of [`private --secret-file ${dir.at("secret")}`, "virtx"]) {
+  // The later steps use the last client.
+  for (const client of IS_LONG ? [`private --secret-file ${dir.at("secret")}`, "virtx"] : ["virtx"]) {
     await t.step(
       `the CLI and the browser log in and renew with the client ${client.split(" ")[0]}`,
       async () => {

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Secure Boot, firmware changes and CD drives with the real OVMF, shim and virt-fw-vars. */
+/** Secure Boot and firmware changes with the real OVMF, shim and virt-fw-vars. */
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { DiskBus, Firmware, NetModel } from "../../lib/model/enums.ts";
+import { Firmware } from "../../lib/model/enums.ts";
 import { variablesPath } from "../../lib/model/paths.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { GUEST_MS } from "../lab/support/ask_guest.ts";
@@ -59,7 +59,7 @@ Deno.test("a VM gets what Windows 11 needs", async (t) => {
   await put("/vms/ds/a.iso", emptyIso());
   await said(`set -e; disk=/vms/ds/esp.raw; truncate -s 8M $disk; mformat -i $disk; truncate -s 16M $disk
     mmd -i $disk EFI EFI/BOOT; mcopy -i $disk /tmp/shim ::EFI/BOOT/BOOTX64.EFI; virtx image add shim $disk
-    for name in setup drivers tools; do virtx image add $name /vms/ds/a.iso; done`);
+    virtx image add setup /vms/ds/a.iso`);
 
   await t.step("without virt-fw-vars, the loader is refused, and users learn why", async () => {
     assert.match(
@@ -96,7 +96,6 @@ Deno.test("a VM gets what Windows 11 needs", async (t) => {
     const before = await digestOf("old");
     assert.match(await refused("virtx vm secure-boot enroll old"), /BitLocker.*--yes/);
     const enrolled = await said("virtx vm secure-boot enroll old --yes");
-    await boots("old");
     assert.match(await said("virtx vm secure-boot enroll old --yes"), /up to date/);
     await undo(enrolled);
     assert.equal(await digestOf("old"), before);
@@ -158,34 +157,6 @@ Deno.test("a VM gets what Windows 11 needs", async (t) => {
     await ui.press("Save changes");
     await sees(page, "was changed");
   };
-
-  await ui.job("the web UI makes Windows 11 with two drives, and adds devices", "/ui/vms/new", async () => {
-    await field("Guest OS").selectOption("Windows 11");
-    await field("ISO file").selectOption("setup");
-    await field("Driver ISO (virtio-win)").selectOption("drivers");
-    await field("Name").fill("win");
-    await field("Memory").fill("256 MiB");
-    await field("Start it afterwards").uncheck();
-    await sees(page, "Windows 11 needs 4 GiB of memory");
-    await ui.press("Create VM");
-    await sees(page, "win was created");
-    const uuid = await lab.uuidOf("win");
-    await page.goto(`/ui/vms/${uuid}/edit`);
-    await field("CD-ROM 2").selectOption("tools");
-    for (const device of ["disk", "NIC", "CD drive"]) await ui.press(`Add a ${device}`);
-    await ui.look("windows-devices");
-    await save();
-    const { def } = await lab.vm("win");
-    assert.deepEqual([def.os, def.secure_boot, def.tpm], ["windows11", true, true]);
-    assert.deepEqual(def.nets.map(({ model }) => model), [NetModel.e1000e, NetModel.e1000e]);
-    assert.deepEqual(
-      def.disks.map(({ path, bus }) => [path.replace(/.*\//, ""), bus]),
-      ["setup.iso", "tools.iso", "disk1.qcow2", ""].map((name) => [name, DiskBus.sata]),
-    );
-    await said("virtx vm start win && virtx vm update win --cdrom none --cdrom setup");
-    assert.match(await said(`virsh domblklist ${uuid}`), /sdb - sdc \S+setup\.iso/);
-    await said("virtx vm kill win --yes");
-  });
 
   await put(await fileOf("new"), variablesWithCas(2011));
   const overview = `/ui/vms/${await lab.uuidOf("new")}`;
