@@ -12,7 +12,7 @@ export async function interceptReboot(host: LabHost): Promise<void> {
   await host.exec(["sh", "-c", "chmod +x /tmp/systemctl && mount --bind /tmp/systemctl /usr/bin/systemctl"]);
 }
 
-export async function hasAskedForReboot(host: LabHost): Promise<boolean> {
+async function hasAskedForReboot(host: LabHost): Promise<boolean> {
   return (await host.run(["cat", "/run/asked"])).stdout === "reboot\n";
 }
 
