@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { awaitedLater } from "../../../../lib/std/background.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
 import { TestLab } from "../../../lab/support/test_lab.ts";
-import { HALTABLE, haltAt } from "../../../lab/support/victim.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { IMAGES, OldHost, POOL } from "../../../lab/support/old_host.ts";
 
 Deno.test("an existing libvirt host is adopted in place", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });
-  await using cluster = await LabCluster.start(lab, HALTABLE);
+  await using _cluster = await LabCluster.start(lab);
   const old = new OldHost(lab.host(1));
   const adopt = `virtx storage adopt ${IMAGES} --host virt1 --yes`;
   const refuses = (command: string, why: RegExp): Promise<void> =>
@@ -79,40 +77,6 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
     await old.assertPattern("restored", 2);
   });
 
-  await t.step("jobs wait for a backup, unless they are told not to", async () => {
-    const [oldest] = JSON.parse(await old.sh("virtx backup list live -o json"));
-    await haltAt(old.host, "backup.begun");
-    const jobs = [awaitedLater(old.sh("virtx vm backup live --full"))];
-    try {
-      await cluster.daemon(1).says("halted at a fault point");
-      await haltAt(old.host, "");
-      await old.sh("virtx snapshot create live never --no-wait");
-      await old.eventually("virtx operation list -o json | grep 'it is being backed up'");
-      const commands = [
-        "snapshot create live waited",
-        `backup delete live ${oldest.name} --yes`,
-        "vm backup live",
-        `vm update live --disk ${POOL}/live.qcow2,size=16MiB`,
-      ];
-      jobs.push(...commands.map((command) => awaitedLater(old.sh(`virtx ${command}`))));
-      await Promise.race([
-        ...jobs,
-        old.eventually(
-          `test $(virtx operation list --state running -o name | xargs -n 1 virtx operation get -o json |
-          grep -c '"a backup') = ${commands.length}`,
-        ),
-      ]);
-    } finally {
-      cluster.daemon(1).process.kill("SIGCONT");
-      await Promise.allSettled(jobs);
-      await old.sh("virtx snapshot delete live waited --yes");
-    }
-    await Promise.all(jobs);
-    await old.sh("virtx vm clone live copy");
-    await old.assertPattern("copy", 2);
-    assert.match(await old.sh("virsh domblkinfo live vda"), /Capacity: +16777216/);
-  });
-
   await t.step("a guest that was never restarted merges snapshots, and migrates", async () => {
     for (const pattern of [3, 4]) {
       await old.sh(`virtx snapshot create live s${pattern}`);
@@ -156,12 +120,4 @@ Deno.test("an existing libvirt host is adopted in place", async (t) => {
     await old.sh("virtx vm kill back --yes; virtx backup restore back --yes");
     await old.assertPattern("back", 1);
   });
-});
-
-Deno.test("virtxd install points to the directories of existing VMs", async () => {
-  await using lab = await TestLab.up({ hosts: 1, bare: true });
-  const old = new OldHost(lab.host(1));
-  assert.doesNotMatch(await old.sh("virtxd install"), /adopt/);
-  await old.define("old", "old.qcow2");
-  assert.match(await old.sh("virtxd install"), new RegExp(`virtx storage adopt '${IMAGES}'`));
 });

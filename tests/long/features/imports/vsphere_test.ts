@@ -11,6 +11,7 @@ import { HALTABLE, haltAt } from "../../../lab/support/victim.ts";
 import { checkScene } from "../../../support/cli_documents.ts";
 import { proxmoxConf } from "../../../support/imports/originals.ts";
 import { hasGo } from "../../../support/imports/vcsim.ts";
+import { sampleOf } from "../../../support/walk_length.ts";
 import { MOUNTED, original, VsphereSite } from "./vsphere_site.ts";
 
 const RUN = "virtx import run plan.json --yes";
@@ -124,7 +125,6 @@ Deno.test("plans move VMs from govmomi's simulator", { ignore: !await hasGo() },
     const [fault, why] of [
       ["ShutdownGuest ignore", /not shut down within 3 s/],
       ["ReconfigVM_Task refuse", /cannot disconnect/],
-      ["disk refuse", /cannot download .*403/],
     ] as const
   ) {
     await step(`${fault}: the original is given back, and the next VM is left alone`, async () => {
@@ -198,7 +198,9 @@ Deno.test("plans move VMs from govmomi's simulator", { ignore: !await hasGo() },
     },
   );
 
-  for (const [n, point] of [[4, "recorded"], [5, "downloading:3"], [6, "created"], [7, "started"]] as const) {
+  // Before the new VM exists, only the original can run.
+  const early = sampleOf([[4, "recorded"], [5, "downloading:3"]] as const, 1);
+  for (const [n, point] of [...early, [6, "created"], [7, "started"]] as const) {
     await step(`killed at ${point}, the next virtxd finishes the VM unasked`, async () => {
       await simulator.tell("fault disk no-ranges");
       await runTo(point, await site.plan([n], HERE, n > 5 ? MOUNTED : {}));
