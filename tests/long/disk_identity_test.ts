@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Short, scripted walks with unmanaged and kept disks. Each could end with the wrong data. */
 import { type ActionName, walk } from "../lab/support/data_model/walk.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
-/** Each walk needs a lab, so it tries all faults that one VM can meet in turn. */
+/**
+ * Each walk needs a lab, so it tries all faults that one VM can meet in turn.
+ * tests/unit/vm/changes/disk_identities_test.ts has them without a lab.
+ */
 const WALKS: readonly { faults: string[]; opening: ActionName[] }[] = [
   {
     faults: [
@@ -57,7 +61,7 @@ const WALKS: readonly { faults: string[]; opening: ActionName[] }[] = [
 ];
 
 Deno.test("a disk stays the same disk through restores, deletions and reverts", async (t) => {
-  for (const { faults, opening } of WALKS) {
+  for (const { faults, opening } of sampleOf(WALKS, 1)) {
     await t.step(`never: ${faults.join("; ")}`, async () => {
       await walk({ seed: 1, steps: opening.length, opening, actions: [], killRate: 0 });
     });

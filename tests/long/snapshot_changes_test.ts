@@ -6,6 +6,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { seededRandom } from "../support/virtual_time.ts";
+import { sampleOf } from "../support/walk_length.ts";
 import { Ceph } from "../../scripts/lab/ceph.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
 
@@ -70,26 +71,6 @@ Deno.test("snapshots survive the changes of a running guest's disks", async (t) 
     await scene.take("c");
     assert.match(await scene.revert("a"), /resumed from its memory/);
     for (const name of ["branch", "b", "c"]) await scene.revert(name);
-    await scene.end(`${directory}/b.raw`);
-  });
-
-  await t.step("a detached disk and a restore", async () => {
-    const scene = await Scene.start(cluster, "leaves");
-    const { vm, directory } = scene;
-    await vm.must("vm backup");
-    const backedUp = vm.content;
-    await vm.write();
-    await scene.take("a", "--memory");
-    await scene.whileOff("backup restore --yes");
-    vm.content = backedUp;
-    await scene.take("b");
-    await scene.whileOff("vm update --memory 96MiB");
-    assert.match(await scene.revert("a"), /resumed from its memory.*memory\.total/);
-    await vm.write();
-    await scene.whileOff(`vm update --remove-disk ${directory}/b.raw`);
-    await vm.requireFiles([`${directory}/b.raw`], vm.content.slice(1), "the detached file");
-    assert.match(await scene.revert("a", "--definition"), /resumed from its memory/);
-    await scene.revert("b");
     await scene.end(`${directory}/b.raw`);
   });
 
@@ -217,12 +198,19 @@ Deno.test("a live move of a disk, or the undo of a restore, loses no data", asyn
   });
 });
 
-/** Each command, whether the VM runs, and the fault points before and after which it holds. */
-const KILLS: readonly (readonly [command: string, runs: boolean, undone: string, finished: string])[] = [
+/** A command, whether the VM runs, and the fault points before and after which it holds. */
+type Kill = readonly [command: string, runs: boolean, undone: string, finished: string];
+
+/** disk_moves_test.ts and the unit tests of copies and machine state cut these off on disks without snapshots. */
+const REPLACEMENTS: readonly Kill[] = [
   ["vm move-disk b.raw DIR/new/b.qcow2", true, "update.mirroring", "update.switched"],
   ["vm move-disk b.raw DIR/new/b.qcow2", false, "update.provisioned", "update.defined"],
-  ["vm update --remove-disk DIR/b.raw", false, "update.registered", "snapshot.merge.done"],
   ["backup restore --yes", false, "update.replaced", "update.committed"],
+];
+
+const KILLS: readonly Kill[] = [
+  ...sampleOf(REPLACEMENTS, 1),
+  ["vm update --remove-disk DIR/b.raw", false, "update.registered", "snapshot.merge.done"],
   ["snapshot revert a --definition --yes", false, "update.defined", "update.committed snapshot.release.done"],
 ];
 

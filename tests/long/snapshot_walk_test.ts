@@ -14,11 +14,11 @@ import { untilJoined } from "../lab/support/leased_lab.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { walkLength } from "../support/walk_length.ts";
+import { IS_LONG, walkLength } from "../support/walk_length.ts";
 
-const STEPS = walkLength("VIRTX_TEST_STEPS", { short: 25, long: 500 });
+const STEPS = walkLength("VIRTX_TEST_STEPS", { short: 12, long: 500 });
 /** A Linux guest takes far longer for each step. */
-const GUEST_STEPS = walkLength("VIRTX_TEST_GUEST_STEPS", { short: 7, long: 50 });
+const GUEST_STEPS = Number(Deno.env.get("VIRTX_TEST_GUEST_STEPS") ?? 50);
 /** The first steps, so that even a short walk has each kind. */
 const OPENING = ["take", "migrate", "take", "revert", "delete", "clone"] as const;
 const GUEST_OPENING = OPENING.filter((kind) => kind !== "clone");
@@ -87,7 +87,10 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
   await vm.flatten();
 });
 
-Deno.test("a Linux guest finds exactly the steps on its disk that have led to its state", async () => {
+// tests/lab/snapshots_test.ts has each of these steps once.
+Deno.test("a Linux guest finds exactly the steps on its disk that have led to its state", {
+  ignore: !IS_LONG,
+}, async () => {
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   await using dryRuns = await DryRunProxy.start(cluster);

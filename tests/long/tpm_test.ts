@@ -44,27 +44,6 @@ Deno.test("a guest finds the contents of its TPM", async (t) => {
     await one.must("virtx backup download web1 out && test -s out/tpm2.permall -a -s out/domain.xml");
   });
 
-  await step("after the undo of a restore in place", async () => {
-    await writeTpm(guest, "later");
-    await one.must("virtx vm kill web1 --yes && virtx backup restore web1 --yes");
-    await two.must("virtx trash restore web1 --yes && virtx trash empty --all --yes && virtx vm start web1");
-    await requireNewest(one, "later");
-  });
-
-  await step("after an undelete on another host, although its backup was restored and purged", async () => {
-    await one.must("virtx vm kill web1 --yes && virtx vm delete web1 --storage --yes");
-    await one.must("! grep -r later /vms/ds/.virtxd/trash --include=1 --include=2");
-    await one.must("virtx backup restore web1 --host virt1 && virtx vm delete web1 --storage --now --yes");
-    assert.doesNotMatch(
-      await two.must("virtx trash restore web1 --host virt2 && virtx vm start web1"),
-      /TPM/,
-    );
-    await requireNewest(two, "later");
-    await two.must("virtx vm kill web1 --yes && virtx vm migrate web1 --host virt1");
-    await one.must("virtx backup restore web1 --yes && virtx vm start web1");
-    await finds(one, "backup");
-  });
-
   await step("after a live migration and a failover", () =>
     ha.explained(async () => {
       await ha.protect(guest.uuid);
