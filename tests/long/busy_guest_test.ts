@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { NumberingGuest } from "../lab/support/numbering_guest.ts";
 import { LOCAL_POOL, writingLab } from "../lab/support/writing_lab.ts";
-import { sampleOf } from "../support/walk_length.ts";
+import { IS_LONG, sampleOf } from "../support/walk_length.ts";
 
 const REMEDY = /virtx vm update \w+ --disk \/\S+\.qcow2,bandwidth=1MiB,iops=\d+/;
 const PROBLEMS = "virtx problem list -o json";
@@ -47,6 +47,8 @@ Deno.test("a copy that cannot catch up names the limit to set", async (t) => {
     });
   }
 
+  // writing_guest_test.ts in tests/lab has such a migration without a limit.
+  if (!IS_LONG) return;
   await t.step("a migration gives up and names a limit, after which it loses no write", async () => {
     const db = await NumberingGuest.create(one, "db", {
       disk: `${LOCAL_POOL}/db.qcow2`,

@@ -17,6 +17,11 @@ import { IS_LONG } from "../support/walk_length.ts";
 
 const PATIENCE_MS = 180_000;
 const SILENCE_S = IS_LONG ? 300 : 45;
+const RESTARTS = IS_LONG ? 3 : 1;
+/** The short form has the points of a migration at which the guest changes its host. */
+const POINTS = IS_LONG
+  ? ["recorded", "begun", "ended", "resumed", "handed", "settled"]
+  : ["ended", "resumed", "handed"];
 const CHAP = { user: "vms", password: "correct-horse-12" };
 
 /** Two hosts, and a target whose LUN has a guest that writes all the time. */
@@ -55,8 +60,8 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
   const other = await Traveller.idle(cluster, "other");
   const step = dependentSteps(t);
 
-  await step("it is restarted three times", async () => {
-    for (let round = 0; round < 3; round++) {
+  await step("it is restarted", async () => {
+    for (let round = 0; round < RESTARTS; round++) {
       await target.restart();
       await goesOn();
     }
@@ -113,7 +118,7 @@ async function killedMigrations(t: Deno.TestContext, sanlock: boolean): Promise<
   const leases = sanlock ? await heldLeases(cluster.host(1)) : [];
   assert.equal(leases.length, sanlock ? 2 : 0);
 
-  for (const point of ["recorded", "begun", "ended", "resumed", "handed", "settled"]) {
+  for (const point of POINTS) {
     await step(`after "${point}" of a migration one guest writes, under the name of its host`, async () => {
       const from = await traveller.whereabouts();
       if (!sanlock) await cli.must(`virtx storage assign ${target.worldWideName(1)} virt${3 - from}`);

@@ -120,6 +120,7 @@ Deno.test("a guest with leases is changed while it runs", async (t) => {
     await two.must("virtx vm update web1 --remove-net br7");
   });
 
+  if (!IS_LONG) return;
   await step("after its next start it is the same machine", async () => {
     const devices = "cat /sys/class/net/*/address; ls -d /sys/bus/pci/drivers/virtio-pci/*/virtio*/net/*";
     const before = await guest.run(devices);

@@ -1,12 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** kill -9 at every step of the changes that kill_test.ts lacks: LUNs, iSCSI, leases, pools and secrets. */
+/** kill -9 at every step of changes with files, LUNs, iSCSI, leases, pools and secrets. */
 import assert from "node:assert/strict";
 import { DiskManagement, DiskProvisioning } from "../../lib/model/enums.ts";
 import { poolId } from "../../lib/model/storage/pool.ts";
 import type { Vmdef } from "../../lib/model/vm.ts";
 import { IscsiTarget } from "../../scripts/lab/iscsi_target.ts";
 import { FuseStorage } from "../lab/support/fuse_storage.ts";
-import { restingState } from "../lab/support/kill_tests.ts";
+import { killTests, restingState } from "../lab/support/kill_tests.ts";
 import type { LabDaemon } from "../lab/support/lab_daemon.ts";
 import { heldLeases, untilHeld } from "../lab/support/leased_lab.ts";
 import { Lun } from "../lab/support/lun.ts";
@@ -38,6 +38,9 @@ async function scene(held: AsyncDisposableStack, sanlock = false) {
     daemon.json("PUT", "/secrets/san", { value, chap: { portal: target.portal, user: CHAP.user } });
   return { host, target, victim, setSecret };
 }
+
+// tests/lab/kill_test.ts is the short form of these.
+if (IS_LONG) killTests(() => true);
 
 for (const sanlock of sampleOf([true, false], 1)) {
   const kind = sanlock ? "under leases" : "without leases";
@@ -115,44 +118,52 @@ for (const sanlock of sampleOf([true, false], 1)) {
   });
 }
 
-Deno.test("a pool can be added and forgotten after kill -9 at each step of that", async (t) => {
-  await using held = new AsyncDisposableStack();
-  const { host, victim } = await scene(held);
-  let mount: FuseStorage | undefined;
-  const unmount = async () => {
-    await mount?.[Symbol.asyncDispose]();
-    mount = undefined;
-  };
-  held.defer(unmount);
-  const isListed = async (daemon: LabDaemon) =>
-    (await daemon.json<{ items: unknown[] }>("GET", `/storage?path=${POOL}`)).items.length > 0;
-  const add = (daemon: LabDaemon) => daemon.json("POST", "/storage", { path: POOL });
-  const forget = (daemon: LabDaemon) => daemon.json("DELETE", `/storage/${poolId(POOL)}`);
-  const forgetIfListed = async (daemon: LabDaemon) => await isListed(daemon) && await forget(daemon);
-  const mountNew = async (daemon: LabDaemon) => {
-    await unmount();
-    await forgetIfListed(daemon);
-    await host.exec(["sh", "-ec", `rm -rf /srv/fast; mkdir -p /srv/fast ${POOL}`]);
-    mount = await FuseStorage.mount(host, { from: "/srv/fast", at: POOL });
-  };
-  const state = async (daemon: LabDaemon) => {
-    const { stdout } = await host.run(["sh", "-c", "ls -A /vms/.virtxd/pools; ls /srv/fast/.virtxd/*.json"]);
-    return { isListed: await isListed(daemon), files: stdout };
-  };
+Deno.test(
+  "a pool can be added and forgotten after kill -9 at each step of that",
+  { ignore: !IS_LONG },
+  async (t) => {
+    await using held = new AsyncDisposableStack();
+    const { host, victim } = await scene(held);
+    let mount: FuseStorage | undefined;
+    const unmount = async () => {
+      await mount?.[Symbol.asyncDispose]();
+      mount = undefined;
+    };
+    held.defer(unmount);
+    const isListed = async (daemon: LabDaemon) =>
+      (await daemon.json<{ items: unknown[] }>("GET", `/storage?path=${POOL}`)).items.length > 0;
+    const add = (daemon: LabDaemon) => daemon.json("POST", "/storage", { path: POOL });
+    const forget = (daemon: LabDaemon) => daemon.json("DELETE", `/storage/${poolId(POOL)}`);
+    const forgetIfListed = async (daemon: LabDaemon) => await isListed(daemon) && await forget(daemon);
+    const mountNew = async (daemon: LabDaemon) => {
+      await unmount();
+      await forgetIfListed(daemon);
+      await host.exec(["sh", "-ec", `rm -rf /srv/fast; mkdir -p /srv/fast ${POOL}`]);
+      mount = await FuseStorage.mount(host, { from: "/srv/fast", at: POOL });
+    };
+    const state = async (daemon: LabDaemon) => {
+      const { stdout } = await host.run([
+        "sh",
+        "-c",
+        "ls -A /vms/.virtxd/pools; ls /srv/fast/.virtxd/*.json",
+      ]);
+      return { isListed: await isListed(daemon), files: stdout };
+    };
 
-  await t.step("add", () => sweepSome(victim, { prepare: mountNew, act: add, finish: add, state }));
-  await t.step("forget", () =>
-    sweepSome(victim, {
-      async prepare(daemon) {
-        await mountNew(daemon);
-        await add(daemon);
-        await unmount();
-      },
-      act: forget,
-      finish: forgetIfListed,
-      state,
-    }));
-});
+    await t.step("add", () => sweepSome(victim, { prepare: mountNew, act: add, finish: add, state }));
+    await t.step("forget", () =>
+      sweepSome(victim, {
+        async prepare(daemon) {
+          await mountNew(daemon);
+          await add(daemon);
+          await unmount();
+        },
+        act: forget,
+        finish: forgetIfListed,
+        state,
+      }));
+  },
+);
 
 Deno.test("a secret is changed completely or not at all, after kill -9 at each step", async (t) => {
   await using held = new AsyncDisposableStack();

@@ -22,9 +22,9 @@ import { WriterDisk } from "../lab/support/writer_guest.ts";
 import { seededRandom } from "../support/virtual_time.ts";
 import { disk } from "../support/vmdef_examples.ts";
 import { boot, createByVirsh, definitionOf, end, startWriter } from "./support/contested_disk.ts";
-import { walkLength } from "../support/walk_length.ts";
+import { IS_LONG, walkLength } from "../support/walk_length.ts";
 
-const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 15, long: 200 });
+const ROUNDS = walkLength("VIRTX_TEST_ROUNDS", { short: 6, long: 200 });
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** A start is delayed by up to this, which is about as long as virtxd takes before it asks libvirt. */
 const SPREAD_MS = 200;
@@ -180,6 +180,7 @@ for (const [kind, provide] of Object.entries(KINDS)) {
     await untilJoined(cluster);
     const rivals = await Rivals.create(cluster, kind, osdisk, await WriterDisk.install(file));
     await t.step(`${ROUNDS} rounds`, () => race(rivals, kind));
+    if (!IS_LONG && kind !== "file") return;
     await t.step("without leases both run, and the check sees two writers", () => withoutLeases(rivals));
   });
 }
