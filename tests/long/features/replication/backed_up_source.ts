@@ -8,8 +8,10 @@ import { NumberingGuest } from "../../../lab/support/numbering_guest.ts";
 import { imagesOf, type TwoSites } from "../../../lab/support/two_sites.ts";
 
 export const DISK = "/vms/ds/db.qcow2";
-/** The guest fills this many clusters of 64 KiB in 20 s. At 1 MiB/s, their backup takes 45 s. */
-const LONG_BACKUP_WRITES = 720;
+/** The guest fills this many clusters of 64 KiB in 9 s. At 1 MiB/s, their backup takes 20 s. */
+const LONG_BACKUP_WRITES = 320;
+/** What a full backup copies, since it skips the zeros in the guest's own clusters. */
+const DATA_MIB = 135;
 
 /** A backup whose instant has passed. */
 export interface SlowBackup {
@@ -20,27 +22,24 @@ export interface SlowBackup {
   readonly ended: Promise<string>;
 }
 
-/** A writing guest "db" that is replicated to virt2 every 10 s, with a backup job "slow" of 1 MiB/s. */
+/** A writing guest "db" that is replicated to virt2 every 10 s, and its throttled backup job "slow". */
 export class BackedUpSource {
   #backedUpAt = 0;
 
-  private constructor(readonly sites: TwoSites, readonly vm: NumberingGuest, private readonly pool: string) {}
+  private constructor(readonly sites: TwoSites, readonly vm: NumberingGuest) {}
 
-  /** @param fullS how long a full backup takes. It skips the zeros in the guest's own clusters */
-  static async start(sites: TwoSites, { pool = "/vms", fullS = 45 } = {}): Promise<BackedUpSource> {
+  static async start(sites: TwoSites): Promise<BackedUpSource> {
     const desk = sites.desk(1);
     const vm = await NumberingGuest.create(desk, "db", { disk: DISK, sizeMiB: 8_192 });
-    await desk.must(`qemu-io -c 'write -q -P 7 6G ${fullS}M' ${DISK}`);
+    await desk.must(`qemu-io -c 'write -q -P 7 6G ${DATA_MIB}M' ${DISK}`);
     await vm.start();
     await desk.must("virtx vm replicate db --to b --every 10s");
     await sites.until(1, "db", ({ synced }) => synced > 0);
-    const source = new BackedUpSource(sites, vm, pool);
-    await source.setJob();
-    return source;
+    return new BackedUpSource(sites, vm);
   }
 
-  async setJob(flags = ""): Promise<void> {
-    const settings = `--schedule '0 0 29 2 *' --bandwidth 1MiB --pool ${this.pool} --keep-last 50`;
+  async setJob({ flags = "", bandwidthMiB = 1 } = {}): Promise<void> {
+    const settings = `--schedule '0 0 29 2 *' --bandwidth ${bandwidthMiB}MiB --pool /vms --keep-last 50`;
     await this.desk.must(`virtx backup job set slow --vm db ${settings} ${flags}`);
   }
 
@@ -60,12 +59,11 @@ export class BackedUpSource {
   }
 
   async directoryOfLatest(): Promise<string> {
-    const root = this.pool === "/vms" ? "/vms/ds" : this.pool;
-    return `${root}/.virtxd/backups/${this.vm.uuid}/${(await this.backups()).at(-1)?.name}`;
+    return `/vms/ds/.virtxd/backups/${this.vm.uuid}/${(await this.backups()).at(-1)?.name}`;
   }
 
-  async writesEnough(): Promise<void> {
-    const enough = this.#backedUpAt + LONG_BACKUP_WRITES;
+  async writesEnough(writes = LONG_BACKUP_WRITES): Promise<void> {
+    const enough = this.#backedUpAt + writes;
     await until(
       "the guest to write enough",
       async () => await this.vm.acknowledged() > enough || undefined,
@@ -95,7 +93,7 @@ export class BackedUpSource {
   /** Makes and checks a backup without a limit. Returns why it is full, if it is. */
   async quickBackup(): Promise<string> {
     const earliest = await this.vm.writesMore();
-    const printed = await this.desk.must(`virtx vm backup db --pool ${this.pool}`);
+    const printed = await this.desk.must("virtx vm backup db --pool /vms");
     return await this.requireBackup({
       earliest,
       latest: await this.vm.acknowledged(),

@@ -1,75 +1,57 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** libvirt runs one backup job per guest, which backups and replication cycles both need. */
+/**
+ * libvirt runs one backup job per guest, which backups and replication cycles both need. So a long backup
+ * reads from a snapshot. Whatever ends the backup, that is merged, and the next copies are right.
+ */
 import assert from "node:assert/strict";
 import { awaitedLater } from "../../../../lib/std/background.ts";
 import { decodeManifest, encodeManifest } from "../../../../lib/storage/backups/backup_manifest.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { IS_LONG } from "../../../support/walk_length.ts";
 import { BackedUpSource, DISK } from "./backed_up_source.ts";
 
-const POOL = "/vms/ds/backups";
+/** The short form kills with half a snapshot, and with a whole backup whose snapshot is not merged. */
+const KILL_POINTS = IS_LONG
+  ? ["backup.tracked", "snapshot.topped", "snapshot.taken", "backup.finished", "snapshot.switched"]
+  : ["snapshot.topped", "backup.finished"];
+/** A full backup then takes 45 s, which leaves time for a whole cycle. */
+const FULL_BANDWIDTH_MIB = 3;
+/** An increment of these takes as long at 1 MiB/s. */
+const WRITES_FOR_A_CYCLE = 720;
 
-Deno.test("a long backup lets its VM's replication go on", async (t) => {
+Deno.test("a long backup lets its VM's replication go on, and its snapshot is always merged", async (t) => {
   const step = dependentSteps(t);
-  await using sites = await TwoSites.up(2, {
-    async beforeStart(host) {
-      await host.exec(["sh", "-c", `mkdir -p /var/lib/pool ${POOL} && mount --bind /var/lib/pool ${POOL}`]);
-    },
-  });
-  const source = await BackedUpSource.start(sites, { pool: POOL });
+  await using sites = await TwoSites.up(3);
+  const source = await BackedUpSource.start(sites);
   const { vm, desk } = source;
   const comparisons = source.comparisons;
-  /** Requires a cycle while the backup runs. Returns why the backup is full. */
-  const backUpBesideCycle = async (): Promise<string> => {
+  const restartDaemon = () => sites.withoutDaemon(1).then((down) => down[Symbol.asyncDispose]());
+
+  await step("a throttled full backup reads from a snapshot", async () => {
+    await source.setJob({ bandwidthMiB: FULL_BANDWIDTH_MIB });
     const backup = await source.beginSlowBackup();
     assert.ok(await source.hasSnapshot());
     await source.requireCycle({ isDuringBackup: true });
-    return await source.requireBackup(backup);
-  };
-
-  await step("a throttled full backup reads from a snapshot", async () => {
-    assert.equal(await backUpBesideCycle(), "there is no backup to build on");
+    assert.equal(await source.requireBackup(backup), "there is no backup to build on");
     assert.equal(await source.hasSnapshot(), false);
     assert.doesNotMatch(await desk.must(`cat ${await source.directoryOfLatest()}/*.xml`), /layer-/);
     await source.requireAllWell();
+    assert.equal(source.comparisons, comparisons);
   });
-
-  await step(
-    "a throttled increment does too, and is compared with that snapshot when it is due",
-    async () => {
-      const file = `${await source.directoryOfLatest()}/backup.json`;
-      const manifest = decodeManifest(new TextEncoder().encode(await desk.must(`cat ${file}`)));
-      assert.ok(manifest && manifest !== "damaged");
-      const due = encodeManifest({
-        ...manifest,
-        disks: manifest.disks.map((disk) => ({ ...disk, uncompared: 29 })),
-      });
-      await desk.must(`echo ${due.toBase64()} | base64 -d > ${file}`);
-      assert.equal(source.comparisons, comparisons);
-      await sites.withoutDaemon(1).then((down) => down[Symbol.asyncDispose]()); // it has cached the manifest
-      assert.equal(await backUpBesideCycle(), "");
-      assert.match(
-        await desk.must(`cat ${await source.directoryOfLatest()}/backup.json`),
-        /"uncompared": ?0/,
-      );
-      await source.requireAllWell();
-    },
-  );
 
   await step("after a kill of virtxd half-way, the snapshot is merged", async () => {
     const count = (await source.backups()).length;
     // A full copy is one process, which outlives virtxd here.
-    await source.setJob("--full-every 1");
+    await source.setJob({ flags: "--full-every 1", bandwidthMiB: FULL_BANDWIDTH_MIB });
     const { ended } = await source.beginSlowBackup();
     await source.requireCycle();
     await desk.must("virtx backup job delete slow");
-    assert.equal(source.comparisons, 0);
-    await sites.withoutDaemon(1).then((down) => down[Symbol.asyncDispose]());
+    await restartDaemon();
     await ended;
     await source.requireMerged();
     assert.equal((await source.backups()).length, count);
     await source.requireAllWell();
-    await source.setJob();
   });
 
   await step("the replica has kept its bitmap, and no old ones are left", async () => {
@@ -81,25 +63,78 @@ Deno.test("a long backup lets its VM's replication go on", async (t) => {
     assert.ok(bitmaps.size >= 2 && bitmaps.size <= 3, [...bitmaps].join());
   });
 
-  await step("a short backup takes no snapshot", async () => {
-    const { acting } = await sites.haltAt(1, "backup.begun", () => source.quickBackup());
-    assert.equal(await source.hasSnapshot(), false);
-    sites.hosts.daemon(1).process.kill("SIGCONT");
-    assert.equal(await acting, "");
+  for (const point of KILL_POINTS) {
+    await step(`a kill of virtxd at ${point}`, async () => {
+      await source.setJob();
+      await source.writesEnough();
+      await sites.killAt(1, point, () => desk.sh("virtx backup job run slow --wait"));
+      // The job would begin again.
+      await desk.must("virtx backup job delete slow");
+      await source.requireAllWell();
+    });
+  }
+
+  await step("an increment outlives its guest, and is compared with the snapshot when due", async () => {
+    const file = `${await source.directoryOfLatest()}/backup.json`;
+    const manifest = decodeManifest(new TextEncoder().encode(await desk.must(`cat ${file}`)));
+    assert.ok(manifest && manifest !== "damaged");
+    const disks = manifest.disks.map((disk) => ({ ...disk, uncompared: 29 }));
+    await desk.must(`echo ${encodeManifest({ ...manifest, disks }).toBase64()} | base64 -d > ${file}`);
+    await restartDaemon(); // it has cached the manifest
+    await source.setJob();
+    const backup = await source.beginSlowBackup();
+    await vm.writesMore();
+    await desk.must(`virsh destroy --graceful ${vm.uuid}`);
+    assert.equal(await source.requireBackup(backup), "");
+    assert.match(await desk.must(`cat ${await source.directoryOfLatest()}/backup.json`), /"uncompared": ?0/);
+    await source.requireMerged();
+    await vm.start();
+    await source.requireAllWell();
   });
 
-  await step("the replica of a stopped VM stays current during its backup", async () => {
-    await source.writesEnough();
-    const written = await vm.acknowledged();
-    await desk.must("virtx vm stop db --force && virtx replica sync db");
-    const ended = awaitedLater(desk.must("virtx backup job run slow --wait"));
-    await desk.shows(source.whileMarked, /begun/);
-    await source.nextCycle({ isDuringBackup: true });
+  if (IS_LONG) {
+    await step("a short backup takes no snapshot", async () => {
+      const { acting } = await sites.haltAt(1, "backup.begun", () => source.quickBackup());
+      assert.equal(await source.hasSnapshot(), false);
+      sites.hosts.daemon(1).process.kill("SIGCONT");
+      assert.equal(await acting, "");
+    });
+
+    await step("the replica of a stopped VM stays current during its backup", async () => {
+      await source.writesEnough(WRITES_FOR_A_CYCLE);
+      const written = await vm.acknowledged();
+      await desk.must("virtx vm stop db --force && virtx replica sync db");
+      const ended = awaitedLater(desk.must("virtx backup job run slow --wait"));
+      await desk.shows(source.whileMarked, /begun/);
+      await source.nextCycle({ isDuringBackup: true });
+      await ended;
+      const image = `${await source.directoryOfLatest()}/disk0.qcow2`;
+      await vm.checkImage(desk, image, written, written + 5_000);
+      await desk.must(`qemu-img compare -U ${image} ${DISK}`);
+      await vm.start();
+      await source.requireAllWell();
+    });
+  }
+
+  await step("a power cut", async () => {
+    const { ended } = await source.beginSlowBackup();
+    await desk.must("virtx backup job delete slow");
+    await sites.powerCut(1).then((down) => down[Symbol.asyncDispose]());
     await ended;
-    const image = `${await source.directoryOfLatest()}/disk0.qcow2`;
-    await vm.checkImage(desk, image, written, written + 5_000);
-    await desk.must(`qemu-img compare -U ${image} ${DISK}`);
+    await source.requireMerged();
+    await desk.shows("virtx vm get db --state -o 'template={state}'", /off|crashed|stopped/);
     await vm.start();
+    await source.requireAllWell({ isTracked: false });
+  });
+
+  await step("a migration cancels it at its deadline, and the target merges", async () => {
+    const count = (await source.backups()).length;
+    await source.setJob({ flags: "--full-every 1" });
+    const { ended } = await source.beginSlowBackup();
+    await desk.must("virtx backup job delete slow && virtx vm migrate db --host virt3");
+    vm.desk = sites.desk(3);
+    await ended;
+    assert.equal((await source.backups()).length, count);
     await source.requireAllWell();
   });
 });
