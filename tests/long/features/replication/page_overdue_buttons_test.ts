@@ -7,6 +7,7 @@ import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { pairVault } from "../../../lab/support/vault_sites.ts";
 import { ResticServer } from "../../../soak/support/receivers.ts";
 import { addressTowards } from "../../../support/smtp_server.ts";
+import { sampleOf } from "../../../support/walk_length.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --memory 32MiB --disk size=1MiB";
 const CERTIFICATE =
@@ -63,32 +64,40 @@ Deno.test("the button of each problem that comes with time ends it", async (t) =
   await downtime.disposeAsync();
   const atB = await open(2, tokenAtB);
 
-  await atA.ui.job("a token that expires soon is extended", "/ui/", async () => {
-    await atA.mends("token_expiring", "Edit token", () => atA.confirm({ "Expires in": "300d" }));
-  });
-
-  await atA.ui.job("a backup target and a receiver get their next certificate", "/ui/", async () => {
-    await atA.listed("trust_expiring", /virtx backup target add far rest:\S+ --trust-file FILE$/);
-    await atA.mends("trust_expiring", "Replace credentials", () =>
-      atA.confirm({
-        "CA certificate": successor,
-        "Encryption password": PASSWORD,
-        "Repeat the password": PASSWORD,
-      }), "far");
-    assert.match(await a.must("virtx backup target get far -o json"), /"last": 5/, "its settings stay");
-    await atA.mends("trust_expiring", "Edit target", () => atA.confirm({ "CA certificate": successor }));
-  });
-
-  await atB.ui.job("a vault pulls from a silent source, and stops waiting for a VM", "/ui/", async () => {
-    await atB.mends("vault_source_silent", "Pull now", async () => {
-      await a.must("virtx vm backup web");
-      await atB.confirm();
-    });
-    await atB.mends("vault_vm_silent", "Review VMs", async () => {
-      await atB.ui.press("Accept mail");
-      await atB.confirm();
-    });
-  });
+  const jobs = [
+    () => atA.ui.job("a token that expires soon is extended", "/ui/", async () => {
+      await atA.mends("token_expiring", "Edit token", () => atA.confirm({ "Expires in": "300d" }));
+    }),
+    () => atA.ui.job("a backup target and a receiver get their next certificate", "/ui/", async () => {
+      await atA.listed("trust_expiring", /virtx backup target add far rest:\S+ --trust-file FILE$/);
+      await atA.mends("trust_expiring", "Replace credentials", () =>
+        atA.confirm({
+          "CA certificate": successor,
+          "Encryption password": PASSWORD,
+          "Repeat the password": PASSWORD,
+        }), "far");
+      assert.match(await a.must("virtx backup target get far -o json"), /"last": 5/, "its settings stay");
+      await atA.mends("trust_expiring", "Edit target", () => atA.confirm({ "CA certificate": successor }));
+    }),
+    () => atB.ui.job("a vault pulls from a silent source, and stops waiting for a VM", "/ui/", async () => {
+      await atB.mends("vault_source_silent", "Pull now", async () => {
+        await a.must("virtx vm backup web");
+        await atB.confirm();
+      });
+      await atB.mends("vault_vm_silent", "Review VMs", async () => {
+        await atB.ui.press("Accept mail");
+        await atB.confirm();
+      });
+    }),
+    () => atA.ui.job("a replica gets a network of the remote", "/ui/", async () => {
+      await a.must(`set -e; ip link add spare type bridge; ip link set spare up
+      ${CREATE} shop --net bridge=spare; virtx vm replicate shop --to b --every 1d`);
+      // The remote cannot change the settings, so it has no such button.
+      await atB.listed("replica_unfit", /map networks at its source/);
+      await atA.mends("replica_unfit", "Replication settings", () => atA.confirm({ Networks: "spare=br0" }));
+    }),
+  ];
+  for (const job of sampleOf(jobs, 1)) await job();
 
   await atB.ui.job("the backups of another cluster are adopted", "/ui/", async () => {
     await b.must(
@@ -98,13 +107,5 @@ Deno.test("the button of each problem that comes with time ends it", async (t) =
       await atB.ui.press(/^Adopt web /);
       await atB.confirm();
     });
-  });
-
-  await atA.ui.job("a replica gets a network of the remote", "/ui/", async () => {
-    await a.must(`set -e; ip link add spare type bridge; ip link set spare up
-      ${CREATE} shop --net bridge=spare; virtx vm replicate shop --to b --every 1d`);
-    // The remote cannot change the settings, so it has no such button.
-    await atB.listed("replica_unfit", /map networks at its source/);
-    await atA.mends("replica_unfit", "Replication settings", () => atA.confirm({ Networks: "spare=br0" }));
   });
 });

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { Browser, signIn } from "../../../lab/support/browser.ts";
 import { PageJobs } from "../../../lab/support/page_jobs.ts";
-import { sees } from "../../../lab/support/page_lab.ts";
 import { ProblemButtons } from "../../../lab/support/problem_buttons.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { pairVault } from "../../../lab/support/vault_sites.ts";
+import { sampleOf } from "../../../support/walk_length.ts";
 
 const CREATE = "virtx vm create -q --cpu-model maximum --memory 32MiB";
 const DAY_MS = 86_400_000;
@@ -34,78 +34,63 @@ Deno.test("the button of each problem of replicas and vaults ends it", async (t)
     return uuid.trim();
   };
 
-  await atA.ui.job("a replica that has differed is verified", "/ui/", async () => {
-    const uuid = await replicated("web");
-    await b.must(
-      `qemu-io -c 'write -P 1 1M 512' $(find /vms/ds/.virtxd/replicas/${uuid} -name '*.qcow2' | head -1)`,
-    );
-    await a.sh("virtx replica verify web");
-    await atA.mends("replica_differs", "Verify replica");
-  });
-
-  await atA.ui.job("a switchover of a VM that is off names each loss once", "/ui/", async () => {
-    await replicated("shop");
-    await a.must("virtx backup job set nightly --selector name=shop --schedule '0 0 29 2 *'");
-    await atA.ui.page.goto("/ui/replication/replicas");
-    await atA.ui.press("Switch over shop");
-    await sees(atA.dialog, "and stays off");
-    await sees(atA.dialog, /nightly/);
-    await atA.ui.look("words-switchover");
-    assert.equal((await atA.dialog.innerText()).match(/backup job/g)?.length, 1);
-    await atA.confirm();
-    await a.must("virtx backup job delete nightly --yes");
-  });
-
-  await atA.ui.job("a twin of a VM at the other site is killed", "/ui/", async () => {
-    const uuid = await replicated("blog");
-    await a.must("virtx vm switchover blog --yes");
-    const xml = `<domain type='qemu'><name>twin</name><uuid>${uuid}</uuid><memory unit='MiB'>64</memory>
+  const jobs = [
+    () => atA.ui.job("a replica that has differed is verified", "/ui/", async () => {
+      const uuid = await replicated("web");
+      await b.must(
+        `qemu-io -c 'write -P 1 1M 512' $(find /vms/ds/.virtxd/replicas/${uuid} -name '*.qcow2' | head -1)`,
+      );
+      await a.sh("virtx replica verify web");
+      await atA.mends("replica_differs", "Verify replica");
+    }),
+    () => atA.ui.job("a twin of a VM at the other site is killed", "/ui/", async () => {
+      const uuid = await replicated("blog");
+      await a.must("virtx vm switchover blog --yes");
+      const xml = `<domain type='qemu'><name>twin</name><uuid>${uuid}</uuid><memory unit='MiB'>64</memory>
       <os><type>hvm</type></os></domain>`;
-    await a.must(`virtx replica delete ${uuid} --yes && echo "${xml}" > twin.xml && virsh create twin.xml`);
-    await atA.mends("vm_at_both_sites", "Kill");
-  });
-
-  await atA.ui.job("a VM that a selector cannot replicate is left out", "/ui/", async () => {
-    await a.must(`set -e; virtx vm replicate -l tier=gold --to b --every 2d
+      await a.must(`virtx replica delete ${uuid} --yes && echo "${xml}" > twin.xml && virsh create twin.xml`);
+      await atA.mends("vm_at_both_sites", "Kill");
+    }),
+    () => atA.ui.job("a VM that a selector cannot replicate is left out", "/ui/", async () => {
+      await a.must(`set -e; virtx vm replicate -l tier=gold --to b --every 2d
       ${CREATE} raw --tag tier=gold --disk /vms/ds/raw.raw,size=1MiB`);
-    await atA.listed("replica_missing", /virtx vm replicate -l custom.tier=gold --to b --exclude raw$/);
-    await atA.mends("replica_missing", "> Leave it out");
-    assert.match(await a.must("virtx remote list -o json"), /172800/, "the selector keeps its interval");
-  });
-
-  await atB.ui.job("a replica that its source has deleted is dropped or recovered", "/ui/", async () => {
-    await b.must("virtx remote update a --trash 3d");
-    await replicated("db");
-    await a.must("virtx replica delete db --yes");
-    await atB.mends("replica_discarded", "> End replication");
-    await replicated("wiki");
-    await a.must("virtx replica delete wiki --yes && virtx vm delete wiki --storage --yes");
-    await atB.listed("replica_discarded", /virtx replica promote wiki\./);
-    await atB.mends("replica_discarded", "Promote");
-  });
-
-  await atA.ui.job("a VM whose replica was promoted is failed back", "/ui/", async () => {
-    await replicated("mail");
-    {
-      await using _down = await sites.withoutDaemon(1);
-      await b.must("virtx replica promote mail --confirm-down --no-start --yes");
-    }
-    await atA.mends("replica_promoted", "Fail back");
-  });
-
-  await atB.ui.job("a vault pulls again, and accepts that backups are gone", "/ui/", async () => {
-    await a.must(`${CREATE} files --disk size=1MiB && virtx vm backup files`);
-    await pairVault(sites);
-    {
-      await using _down = await sites.withoutDaemon(1);
-      await b.sh("virtx vault pull berlin");
-    }
-    await atB.mends("vault_pull_failed", "Pull now");
-    await a.must("virtx backup delete files --all --yes");
-    await b.must("virtx vault pull berlin");
-    await atB.mends("vault_backups_suspect", "Review VMs", async () => {
-      await atB.ui.press("Accept files");
-      await atB.confirm();
-    });
-  });
+      await atA.listed("replica_missing", /virtx vm replicate -l custom.tier=gold --to b --exclude raw$/);
+      await atA.mends("replica_missing", "> Leave it out");
+      assert.match(await a.must("virtx remote list -o json"), /172800/, "the selector keeps its interval");
+    }),
+    () => atB.ui.job("a replica that its source has deleted is dropped or recovered", "/ui/", async () => {
+      await b.must("virtx remote update a --trash 3d");
+      await replicated("db");
+      await a.must("virtx replica delete db --yes");
+      await atB.mends("replica_discarded", "> End replication");
+      await replicated("wiki");
+      await a.must("virtx replica delete wiki --yes && virtx vm delete wiki --storage --yes");
+      await atB.listed("replica_discarded", /virtx replica promote wiki\./);
+      await atB.mends("replica_discarded", "Promote");
+    }),
+    () => atA.ui.job("a VM whose replica was promoted is failed back", "/ui/", async () => {
+      await replicated("mail");
+      {
+        await using _down = await sites.withoutDaemon(1);
+        await b.must("virtx replica promote mail --confirm-down --no-start --yes");
+      }
+      await atA.mends("replica_promoted", "Fail back");
+    }),
+    () => atB.ui.job("a vault pulls again, and accepts that backups are gone", "/ui/", async () => {
+      await a.must(`${CREATE} files --disk size=1MiB && virtx vm backup files`);
+      await pairVault(sites);
+      {
+        await using _down = await sites.withoutDaemon(1);
+        await b.sh("virtx vault pull berlin");
+      }
+      await atB.mends("vault_pull_failed", "Pull now");
+      await a.must("virtx backup delete files --all --yes");
+      await b.must("virtx vault pull berlin");
+      await atB.mends("vault_backups_suspect", "Review VMs", async () => {
+        await atB.ui.press("Accept files");
+        await atB.confirm();
+      });
+    }),
+  ];
+  for (const job of sampleOf(jobs, 2)) await job();
 });

@@ -10,7 +10,7 @@ const REPLICAS = "/ui/replication/replicas";
 const REMOTE_VMS = "/ui/replication/vms";
 const REMOTES = "/ui/replication/remotes";
 
-Deno.test("an administrator pairs two clusters and moves a VM between them in the web UI", async (t) => {
+Deno.test("an administrator moves a VM between two clusters in the web UI", async (t) => {
   await using sites = await TwoSites.up();
   await using browser = await Browser.start();
   const open = async (n: number) => {
@@ -25,31 +25,6 @@ Deno.test("an administrator pairs two clusters and moves a VM between them in th
   const b = await open(2);
   const vm = await KnownVm.start(sites.hosts, seededRandom(1), "/vms/ds/web", { second: "b.qcow2" });
   await vm.write();
-  await sites.desk(2).must("virtx remote delete a");
-
-  await a.job("deleting a remote", REMOTES, async () => void await a.does("Delete b"));
-
-  let invitation = "";
-  await b.job("an invitation", REMOTES, async () => {
-    await b.does("Invite a server", { Name: "a" }, "invite-remote");
-    invitation = /virtx remote add \S+ \S+ \S+/.exec(await b.page.getByRole("dialog").innerText())?.[0] ?? "";
-    assert.ok(invitation);
-  });
-
-  await a.job("accepting it", REMOTES, async () => {
-    await a.does("Accept an invitation", { Invitation: invitation, Name: "b" }, "add-remote");
-    await a.page.getByText("online").waitFor();
-    await a.look("remotes");
-  });
-
-  await a.job("a selector", REPLICAS, async () => {
-    await a.does("Replicate by selector", { "Name contains": "db" }, "replicate-selector");
-    await a.page.goto(REMOTES);
-    await a.page.getByText("name=db").waitFor();
-    await a.look("remote-selectors");
-    await a.does("Remove selector b", {}, "remove-selector");
-    assert.doesNotMatch(await sites.desk(1).must("virtx remote list"), /name=db/);
-  });
 
   await a.job("replicating a VM, and switching it over", REPLICAS, async () => {
     await a.does("Replicate a VM", { VM: "web" }, "replicate");

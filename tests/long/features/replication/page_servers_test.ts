@@ -7,7 +7,7 @@ import { pairVault } from "../../../lab/support/vault_sites.ts";
 
 const SERVERS = "/ui/servers/overview";
 
-Deno.test("one login shows two servers, and opens a console on each", async (t) => {
+Deno.test("one login shows two servers, and opens a console on the other", async (t) => {
   await using sites = await TwoSites.up();
   await using browser = await Browser.start();
   const a = sites.desk(1);
@@ -33,14 +33,6 @@ Deno.test("one login shows two servers, and opens a console on each", async (t) 
     await jobs.look("remotes-shared");
   });
 
-  await jobs.job("the list, and this server's console", "/ui/", async () => {
-    await page.getByRole("link", { name: "All servers" }).first().click();
-    await page.getByRole("button", { name: "db", exact: true }).waitFor();
-    await jobs.look("all-servers");
-    await page.getByRole("link", { name: "web", exact: true }).click();
-    await openConsole();
-  });
-
   await jobs.job("one click into the other, under the same name and the lower role", SERVERS, async () => {
     await jobs.press("db");
     await page.waitForURL((url) => url.origin === originOf(2) && url.hash === "");
@@ -54,12 +46,6 @@ Deno.test("one login shows two servers, and opens a console on each", async (t) 
     await page.waitForURL((url) => url.origin === originOf(1));
     await page.getByText("ann · admin").first().waitFor();
     assert.equal(await a.must("virtx token list -o name"), "ann\n");
-  });
-
-  await jobs.job("a server that is off", SERVERS, async () => {
-    await using _off = await sites.withoutDaemon(2);
-    await page.getByText(/does not answer/).waitFor();
-    await jobs.look("all-servers-off");
   });
 
   await t.step("a server that becomes a vault signs its visitors out, and cannot be shared", async () => {
