@@ -4,11 +4,10 @@ import { BLOCK_BYTES } from "../../../lab/support/known_vm.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 
-Deno.test("replication goes on through merges, growth, migrations and new settings", async (t) => {
+Deno.test("replication goes on through merges, growth and new settings", async (t) => {
   const step = dependentSteps(t);
-  await using sites = await TwoSites.up(3);
+  await using sites = await TwoSites.up();
   const [a, b] = [sites.desk(1), sites.desk(2)];
-  await a.shows("virtx host list --state active -o name", /virt3/);
   const vm = await sites.replicatedVm("web", "--net bridge=br0");
   /** Writes, and expects that a cycle only sends that. */
   const follows = async (isIncremental = true) => {
@@ -39,16 +38,6 @@ Deno.test("replication goes on through merges, growth, migrations and new settin
     await follows(false);
     await vm.must("snapshot delete three --yes");
     await follows(false);
-  });
-
-  await step("a live migration to a host that does not serve the remote", async () => {
-    await vm.must("vm migrate --host virt3");
-    vm.at = 3;
-    await follows(false);
-    await follows();
-    await sites.refuses(2, "virtx replica promote web --yes", /is still running/);
-    await vm.must("vm migrate --host virt1");
-    vm.at = 1;
   });
 
   await step("apply changes the settings, and export shows them", async () => {

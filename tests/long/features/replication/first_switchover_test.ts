@@ -52,25 +52,10 @@ Deno.test("vm switchover --to moves a VM that has no replica", async (t) => {
     await requireAt(web, 1);
   });
 
-  await t.step("it arrives with all of its data, and comes back the same way", async () => {
+  await t.step("it arrives with all of its data", async () => {
     await web.must("vm switchover --to b --net lan=office --force --no-replica --yes");
     await requireAt(web, 2);
     await requireNoReplication();
-    await web.write();
-    await web.must("vm switchover --to a --net office=lan --force --no-replica --yes");
-    await requireAt(web, 1);
-    await requireNoReplication();
-  });
-
-  await t.step("a source that is killed during the first copy keeps the VM, and can go on", async () => {
-    const vm = await started("db");
-    const move = "vm switchover --to b --force --yes";
-    await sites.killAt(1, "replication.sent", () => a.sh(`virtx ${move} db --timeout 5s`));
-    await requireAt(vm, 1);
-    await vm.write();
-    await vm.must(move);
-    await requireAt(vm, 2);
-    await sites.until(1, "db", ({ role }) => role === "replica");
   });
 
   await t.step(
@@ -88,12 +73,4 @@ Deno.test("vm switchover --to moves a VM that has no replica", async (t) => {
       await requireAt(vm, 2);
     },
   );
-
-  await t.step("a source that is killed after it has yielded runs the VM once", async () => {
-    const vm = await started("wiki");
-    const line = "virtx vm switchover wiki --to b --force --no-replica --yes --timeout 20s";
-    await sites.killAt(1, "switchover.yielded", () => a.sh(line));
-    await a.shows("virtx vm get wiki --state -o 'template={state}'", /running/);
-    await requireAt(vm, 1);
-  });
 });

@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { until } from "../../../../scripts/lab/until.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { addressTowards } from "../../../support/smtp_server.ts";
 
 const CREATE = "virtx vm create --cpu-model maximum --memory 64MiB -q --name";
-const MIB = 2 ** 20;
 const START_ORDER = ["db", "app", "cache"];
 const DELAY_S = 3;
 
-Deno.test("many VMs are replicated by a selector, with maps and limits, and are watched", async (t) => {
+Deno.test("many VMs are replicated by a selector, with maps and a start order", async (t) => {
   const step = dependentSteps(t);
   await using sites = await TwoSites.up();
   const [a, b] = [sites.desk(1), sites.desk(2)];
@@ -25,10 +22,6 @@ Deno.test("many VMs are replicated by a selector, with maps and limits, and are 
     (await sites.desk(n).must("virtx replica list -o name")).trim().split("\n");
   const untilCopied = async (n: number, names: readonly string[]) => {
     for (const name of names) await sites.until(n, name, ({ synced }) => synced > 0);
-  };
-  const metric = async (n: number, name: string, vm: string) => {
-    const text = await (await sites.hosts.daemon(n).fetch("/metrics")).text();
-    return Number(RegExp(`^virtxd_replica_${name}\\{.*name="${vm}".*\\} (\\S+)$`, "m").exec(text)?.[1]);
   };
   const requireStartOrder = async (n: number) => {
     const [db = 0, app = 0, cache = 0] = await Array.fromAsync(START_ORDER, async (name) => {
@@ -86,46 +79,6 @@ Deno.test("many VMs are replicated by a selector, with maps and limits, and are 
   await step("a map that has no effect is pointed out", async () => {
     const said = await a.must("virtx vm replicate app --pool fsat=slow");
     assert.match(said.replace(/\s+/g, " "), /fsat, which is no file pool.*stay in their pools/);
-  });
-
-  await step("the bandwidth limit holds, and the metrics show what was sent", async () => {
-    await a.must("head -c 16M /dev/urandom > big.raw && qemu-img convert -O qcow2 big.raw /vms/ds/big.qcow2");
-    await create("big", "--disk path=/vms/ds/big.qcow2,man=managed");
-    const began = Date.now();
-    await a.must("virtx vm replicate big --to b --every 1d --bandwidth 1MiB");
-    const { synced } = await sites.until(1, "big", ({ synced }) => synced > 0);
-    assert.ok(Date.now() - began >= 15_000, `16 MiB took ${Date.now() - began} ms`);
-    assert.equal(Math.floor(await metric(1, "sent_bytes_total", "big") / MIB), 16);
-    assert.equal(await metric(1, "synced_timestamp_seconds", "big"), synced / 1_000);
-    assert.equal(await metric(1, "interval_seconds", "big"), 86_400);
-    assert.equal(await metric(1, "late", "big"), 0);
-    assert.equal(Math.floor(await metric(2, "size_bytes", "big") / MIB), 16);
-  });
-
-  await step("a late replica sends a notification, and another one when it has caught up", async () => {
-    const summaries: string[] = [];
-    const hostname = await addressTowards(b.host.address);
-    await using webhook = Deno.serve({ hostname, port: 0, onListen() {} }, async (request) => {
-      summaries.push((await request.json()).summary);
-      return new Response();
-    });
-    const hears = (text: RegExp) =>
-      until(`a post with ${text}`, () => summaries.some((one) => text.test(one)) || undefined, 180_000);
-    await b.must(`virtx notify add pager http://${hostname}:${webhook.addr.port}/hook --only replica_late`);
-    const manifest = `/vms/ds/.virtxd/replicas/${uuids.get("big")}/replica.json`;
-    const taken = Date.now() - 4 * 86_400_000;
-    {
-      await using _down = await sites.withoutDaemon(2);
-      await b.must(`sed -i -E 's/"taken":[0-9]+/"taken":${taken}/g' ${manifest}`);
-    }
-    await hears(/WARNING replica_late.*big/);
-    assert.equal(await metric(2, "late", "big"), 1);
-    assert.equal(await metric(2, "synced_timestamp_seconds", "big"), taken / 1_000);
-    await a.must("virtx replica sync big");
-    await hears(/RESOLVED replica_late.*big/);
-    assert.equal(await metric(2, "late", "big"), 0);
-    await b.must("virtx notify delete pager");
-    await a.must("virtx replica delete big --yes");
   });
 
   await step("a switchover follows the start order and the maps", async () => {

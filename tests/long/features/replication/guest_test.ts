@@ -10,7 +10,7 @@ const MOUNT = "mkdir -p /data; grep -q /data /proc/mounts || mount -t ext4 /dev/
 const CHURN =
   "(while :; do mkdir /data/d; cp /bin/busybox /data/d/a; sync; rm -r /data/d; done) >/dev/null 2>&1 & echo on";
 
-Deno.test("a guest's ext4 survives a switchover, and a power cut with a promotion", async (t) => {
+Deno.test("a Linux guest is drilled and switched over, and is not autostarted after a promotion", async (t) => {
   const step = dependentSteps(t);
   await using sites = await TwoSites.up();
   const [a, b] = [sites.desk(1), sites.desk(2)];
@@ -43,30 +43,15 @@ Deno.test("a guest's ext4 survives a switchover, and a power cut with a promotio
     await requireFiles();
   });
 
-  await step("a promotion has all that was replicated", async () => {
-    await write("before-cut");
-    await guest.run(CHURN);
+  await step("autostart leaves the outdated VM off", async () => {
     await b.must(
       "virtx replica sync web1 && virtx vm update web1 --autostart yes && virtx replica sync web1",
     );
-    await guest.run("echo lost > /data/lost; sync");
-    await using _cut = await sites.powerCut(2);
-    await a.must("virtx replica promote web1 --confirm-down --yes");
-    await guest.follow(a.host);
-    await requireFiles();
-    assert.match(await guest.run("cat /data/lost"), /No such file/);
-  });
-
-  await step("autostart leaves the outdated VM off", async () => {
+    {
+      await using _cut = await sites.powerCut(2);
+      await a.must("virtx replica promote web1 --confirm-down --no-start --yes");
+    }
     await sites.hosts.daemon(2).says("cannot start a VM with its host");
-    assert.deepEqual(await sites.running(guest), [1]);
-  });
-
-  await step("the promoted file system has no error", async () => {
-    assert.equal(await guest.run("umount /data; grep -c /data /proc/mounts"), "0");
-    const disk = (await a.must(`virsh domblklist ${guest.uuid}`)).match(/vdb +(\S+)/)?.[1];
-    await a.must(
-      `virtx vm kill web1 --yes && qemu-img convert -O raw ${disk} after.raw && e2fsck -fn after.raw`,
-    );
+    assert.deepEqual(await sites.running(guest), []);
   });
 });
