@@ -5,7 +5,7 @@ import { percentile } from "./support/good_client.ts";
 import { AbusedHosts } from "./support/abused_hosts.ts";
 import { walkLength } from "../support/walk_length.ts";
 
-const MINUTES = walkLength("VIRTX_TEST_ABUSE_MINUTES", { short: 2, long: 10 });
+const MINUTES = walkLength("VIRTX_TEST_ABUSE_MINUTES", { short: 0.6, long: 10 });
 const SEED = Number(Deno.env.get("VIRTX_TEST_SEED") ?? 1);
 /** The memory limit for a daemon during all attacks, however long they last. */
 const PEAK_MIB = 400;

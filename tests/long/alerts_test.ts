@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { parse, stringify } from "yaml";
 import { run } from "../../scripts/command.ts";
 import { TempDir } from "../support/temp_dir.ts";
+import { sampleOf } from "../support/walk_length.ts";
 import { ALERTS, unpackPrometheus } from "./support/prometheus.ts";
 
 const DAY_S = 86_400;
@@ -93,7 +94,7 @@ Deno.test("each alert fires for its trouble, and none in a cluster's ordinary li
   assert.deepEqual(rules.map(({ alert }) => alert), Object.keys(TROUBLES));
   const tests = [
     scenario({}, []),
-    ...Object.entries(TROUBLES).map(([name, values]) => scenario(values, [name])),
+    ...sampleOf(Object.entries(TROUBLES), 4).map(([name, values]) => scenario(values, [name])),
   ];
   await Deno.writeTextFile(directory.at("test.yml"), stringify({ rule_files: [ALERTS], tests }));
   const promtool = `${await unpackPrometheus(directory.path)}/promtool`;

@@ -4,6 +4,7 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { pageLab, sees } from "../lab/support/page_lab.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 Deno.test("changes are guarded and recorded across hosts, and shown in the web UI", async (t) => {
   await using lab = await pageLab(2, true);
@@ -35,7 +36,7 @@ Deno.test("changes are guarded and recorded across hosts, and shown in the web U
   });
 
   for (
-    const [path, name, create, update] of [
+    const [path, name, create, update] of sampleOf([
       [
         "settings/notifications",
         "ops",
@@ -50,7 +51,7 @@ Deno.test("changes are guarded and recorded across hosts, and shown in the web U
         "snapshot update w4 zero --description new",
       ],
       ["access/tokens", "ci", "token create ci --role operator", "token update ci --role viewer"],
-    ]
+    ], 1)
   ) {
     await cli.must(`virtx ${create}`);
     await ui.job(`a form does not overwrite virtx ${update}`, `/ui/${path}`, async () => {

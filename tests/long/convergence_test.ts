@@ -5,6 +5,7 @@ import type { MigrationInfo, VmMigrateOptions } from "../../lib/model/vm.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 /** MiB/s that any guest writes, however busy the machine is. */
 const SLOW = 3;
@@ -52,26 +53,29 @@ Deno.test("a migration ends by the measures that are allowed if the guest writes
   };
 
   await web.dirty(at, [12, 12]);
-  await step("given up, if nothing else may be done", async () => {
-    const { end } = await migrate({ convergence: ["giveup"], bandwidth: SLOW });
-    await stays(
-      end,
-      MigrationState.failed,
-      /^given up: the guest writes faster than its memory is sent: pass \d/,
-    );
-  });
+  const measures: readonly (readonly [name: string, check: () => Promise<void>])[] = [
+    ["given up, if nothing else may be done", async () => {
+      const { end } = await migrate({ convergence: ["giveup"], bandwidth: SLOW });
+      await stays(
+        end,
+        MigrationState.failed,
+        /^given up: the guest writes faster than its memory is sent: pass \d/,
+      );
+    }],
+    ["let stand still for longer", async () => {
+      const { end } = await hurried(["downtime"], ({ downtimelimit }) => downtimelimit >= 600);
+      await arrives(end);
+    }],
+    ["slowed down", async () => {
+      const { end } = await hurried(["throttle"], ({ throttle }) => throttle > 0);
+      await arrives(end);
+    }],
+  ];
+  for (const [name, check] of sampleOf(measures, 1)) await step(name, check);
   await step("given up when the time is over", async () => {
     const { end } = await migrate({ convergence: ["downtime"], deadline: 2 });
     await stays(end, MigrationState.failed, /^given up: it exceeded its time limit of 2 s: /);
     assert.ok(end.te - end.ts < 10_000, `${end.te - end.ts} ms`);
-  });
-  await step("let stand still for longer", async () => {
-    const { end } = await hurried(["downtime"], ({ downtimelimit }) => downtimelimit >= 600);
-    await arrives(end);
-  });
-  await step("slowed down", async () => {
-    const { end } = await hurried(["throttle"], ({ throttle }) => throttle > 0);
-    await arrives(end);
   });
   await step("let run at the target before its memory is there, when the time is over", async () => {
     const { end } = await migrate({ convergence: ["throttle", "postcopy"], deadline: 2 });

@@ -5,13 +5,23 @@ import * as fc from "fast-check";
 import type { Reduction } from "../../scripts/lab/reduced_qemu.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
-import { compareWithLibvirt, definitions, reductions } from "../lab/support/reduced_hosts.ts";
+import {
+  compareWithLibvirt,
+  type Definition,
+  definitions,
+  reductions,
+  SMALL,
+} from "../lab/support/reduced_hosts.ts";
 import { FAST_POLLING, TestLab } from "../lab/support/test_lab.ts";
 import { SEED } from "../support/drawn_seed.ts";
 import { walkLength } from "../support/walk_length.ts";
 
-/** Nearly every seed has VMs that this strands, and others that it does not. */
 const FIRST: Reduction = { modules: ["hw-display-qxl"], devices: ["lsi53c895a"], firmware: "q35" };
+/** The first reduction strands one of these, so that every seed sees both verdicts. */
+const FIXED: readonly Definition[] = ["vga", "qxl"].map((video) => ({
+  flags: `${SMALL} --disk size=8MiB --video ${video} --net bridge=br0,model=virtio`,
+  devices: [],
+}));
 
 Deno.test("dry runs of starts, creates and restores agree with libvirt on reduced hosts", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
@@ -20,7 +30,7 @@ Deno.test("dry runs of starts, creates and restores agree with libvirt on reduce
     fc.sample<T>(arbitrary, { seed: SEED, numRuns, plugins: [fc.unbiased()] });
   const tally = await compareWithLibvirt(
     await CliHost.set(cluster),
-    await draw(definitions, Number(Deno.env.get("VIRTX_TEST_VMS") ?? 12)),
+    [...FIXED, ...await draw(definitions, walkLength("VIRTX_TEST_VMS", { short: 2, long: 12 }))],
     [FIRST, ...await draw(reductions, walkLength("VIRTX_TEST_HOSTS", { short: 1, long: 5 }))],
   );
   await t.step(`both verdicts were seen: ${JSON.stringify(tally)}`, () => {

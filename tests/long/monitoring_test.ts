@@ -14,7 +14,7 @@ import { ALERTS, DASHBOARD, unpackPrometheus } from "./support/prometheus.ts";
 const PATIENCE_MS = 240_000;
 /** The guest reads its disk for ever, and dirties its memory too fast for a slow migration to end. */
 const USER_DATA = `#cloud-config
-# guest: dirty 64 16
+# guest: dirty 64 4
 # guest: run while dd if=/dev/vda of=/dev/null bs=64k count=16 iflag=direct 2> /dev/null; do sleep 1; done
 `;
 

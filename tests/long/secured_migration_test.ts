@@ -20,7 +20,7 @@ const PKI = "/var/lib/virtxd/pki";
 const DAY_MS = 86_400_000;
 const TIMEOUT_MS = 240_000;
 /** Between the migrations during a rotation of the CA. */
-const MIGRATION_PAUSE_MS = IS_LONG ? 0 : 4_000;
+const MIGRATION_PAUSE_MS = IS_LONG ? 0 : 10_000;
 
 Deno.test("VMs move within a secure cluster, whose hosts renew their certificates", async (t) => {
   const step = dependentSteps(t);

@@ -83,9 +83,9 @@ export class AbusedHosts implements AsyncDisposable {
     return new AbusedHosts(lab, targets, seed, held.move());
   }
 
-  /** Runs for this time, and then checks whether the hosts recover. */
+  /** Runs for this time and until each fault has happened, and then checks whether the hosts recover. */
   async run(ms: number): Promise<Account> {
-    const over = AbortSignal.timeout(ms);
+    const ending = new AbortController(), over = ending.signal;
     await using abuser = await this.#startAbuser();
     using reads = new Clients(this.targets, PATIENCE_MS);
     using changes = new Clients(this.targets, PATIENCE_MS);
@@ -93,7 +93,7 @@ export class AbusedHosts implements AsyncDisposable {
     await Promise.all([
       ...this.targets.map((target, at) => this.#read(reads.of(at), target, over)),
       ...this.targets.map((target, at) => this.#change(changes.of(at), target, over)),
-      this.#makeFaults(over),
+      this.#makeFaults(AbortSignal.timeout(ms)).finally(() => ending.abort()),
       this.#watchMemory(peaks, over),
     ]);
     const abuse = await abuser.end();
@@ -152,7 +152,7 @@ export class AbusedHosts implements AsyncDisposable {
       () => this.#killLibvirtd(),
       () => this.#hangStorage(),
     ];
-    for (let n = 0; !over.aborted; n++) {
+    for (let n = 0; n < kinds.length || !over.aborted; n++) {
       await kinds[n % kinds.length]?.();
       await pause(2_000);
     }
