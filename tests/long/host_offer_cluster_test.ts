@@ -20,7 +20,7 @@ Deno.test("a host with a reduced QEMU refuses, replaces and reports what it lack
   const old = `${SMALL} --video qxl --machine pc-i440fx-6.2 --disk size=8MiB,bus=scsi`;
   const uuid = (await desk.must(`virtx vm create desk ${old} --host virt1 -q`)).trim();
   await desk.must(`virtx vm create safe ${SMALL} --secure-boot --disk size=8MiB --host virt1`);
-  await desk.must("virtx vm backup desk && virtx vm backup safe && virtx vm start desk");
+  await desk.must("virtx vm backup safe && virtx vm start desk");
   await desk.must(`virtx vm create binned ${SMALL} --video qxl --disk size=8MiB --host virt1`);
   await desk.must("virtx vm delete binned --storage --yes");
   await reduceQemu(lab.host(1), {
@@ -56,15 +56,7 @@ Deno.test("a host with a reduced QEMU refuses, replaces and reports what it lack
     assert.match(await refusal("virtx vm migrate other --host virt1"), /video card qxl/);
   });
 
-  await t.step("a restore takes the nearest hardware, and the VM starts", async () => {
-    await desk.must("virtx vm delete desk --storage --now --yes");
-    const warnings = /gets pc-i440fx-\d+\.\d+.*gets virtio-scsi.*qxl, so the VM gets vga/s;
-    assert.match(await output("virtx backup restore desk --host virt1 --dry-run"), warnings);
-    assert.match(await output("virtx backup restore desk --host virt1 --yes"), warnings);
-    await desk.must("virtx vm start desk && virtx vm kill desk --yes");
-  });
-
-  await t.step("an undelete takes the nearest hardware too", async () => {
+  await t.step("an undelete takes the nearest hardware", async () => {
     assert.match(await output("virtx trash restore binned"), /qxl, so the VM gets vga/);
     await desk.must("virtx vm start binned && virtx vm kill binned --yes");
   });

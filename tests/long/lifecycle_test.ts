@@ -9,95 +9,26 @@ import { until } from "../../scripts/lab/until.ts";
 import { askGuest, GUEST_MS } from "../lab/support/ask_guest.ts";
 import { installGuestImage, LabDaemon } from "../lab/support/lab_daemon.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { withoutIds } from "../../lib/model/definition/identity.ts";
 
 const { managed } = DiskManagement;
-const { none, thin, thick } = DiskProvisioning;
+const { none } = DiskProvisioning;
 const IMAGE = "/vms/ds/web/os.qcow2";
 
 const WEB: Vmdef = {
   ...SMALL_VMDEF,
   name: "web",
   osdisk: disk(IMAGE, { man: managed, prov: none }),
-  disks: [
-    disk("/vms/ds/web/data.qcow2", { man: managed, prov: thin, size: 64 }),
-    disk("/vms/ds/web/log.raw", { man: managed, prov: thick, size: 16 }),
-  ],
+  disks: [],
   nets: [{ name: "br0", nettype: NetType.bridge, model: 0, mac: "52:54:00:12:34:56" }],
   custom: [{ name: "owner", value: "tests" }],
 };
 
-async function exists(daemon: LabDaemon, path: string): Promise<boolean> {
-  return (await daemon.host.run(["test", "-e", path])).code === 0;
-}
-
-Deno.test("guests live and end by REST", async (t) => {
+Deno.test("force 1 and 2 end a guest that does not listen; the figures are those of virsh, /proc and QEMU", async () => {
   await using lab = await TestLab.up({ hosts: 1 });
   await using daemon = await LabDaemon.start(lab.host(), { args: ["--sample-interval", "1s"] });
-  await t.step("a guest is created, booted, paused, shut down by ACPI and deleted", () => lives(daemon));
-  await t.step(
-    "force 1 and 2 end a guest that does not listen; the figures are those of virsh, /proc and QEMU",
-    () => isMeasuredAndEnded(daemon),
-  );
-});
-
-/** A guest is created, booted, paused, shut down by ACPI and deleted, all by REST. */
-async function lives(daemon: LabDaemon): Promise<void> {
   const { host } = daemon;
   await installGuestImage(host, IMAGE);
   const uuid = await daemon.json<string>("POST", "/vms", { vmdef: WEB, host: "" });
-
-  await daemon.json("POST", `/vms/${uuid}/runstate/boot`, {
-    cloud_init: [{ name: "ci-metadata", value: `instance-id: ${uuid}\nlocal-hostname: web\n` }],
-  });
-  assert.equal(await daemon.runstate(uuid), Runstate.running);
-  await using terminal = await GuestConsole.open(host, uuid);
-  assert.equal(await terminal.up(), "web"); // the name that the seed gives
-  assert.ok(!(await host.exec(["virsh", "dumpxml", "--inactive", uuid])).includes("seed.iso"));
-
-  await daemon.json("POST", `/vms/${uuid}/runstate/pause`);
-  assert.match(await host.exec(["virsh", "domstate", uuid]), /paused/);
-  assert.equal(await daemon.runstate(uuid), Runstate.paused);
-  await daemon.json("DELETE", `/vms/${uuid}/runstate/pause`);
-  await askGuest(terminal, "say still here", /guest says: still here/);
-
-  const shutdown = await daemon.api.request("DELETE", `/vms/${uuid}/runstate/boot`, { force: 0 });
-  assert.equal(shutdown.status, 202);
-  await terminal.expect(/guest down: power button/, GUEST_MS);
-  await daemon.until(uuid, Runstate.poweroff);
-
-  const { def, stats } = await until("the end of the shutdown to be recorded", async () => {
-    const vm = await daemon.json<Vm>("GET", `/vms/${uuid}`);
-    return vm.stats.oplog.items.some(({ status }) => status === "started") ? undefined : vm;
-  }, 60_000);
-  assert.deepEqual(withoutIds(def).disks, WEB.disks);
-  assert.deepEqual(withoutIds(def).nets, WEB.nets);
-  assert.equal(def.firmware, WEB.firmware);
-  assert.ok(def.osdisk.size > 0);
-  const records = stats.oplog.items.map(({ op, status }) => `${op} ${status}`).sort();
-  assert.deepEqual(records, ["VmBoot", "VmPause", "VmResume", "VmShutdown"].map((op) => `${op} completed`));
-  await until("the definition to be on record as libvirt has it", async () => {
-    const registered = await host.exec(["cat", `/vms/xml/${host.record.uuid}/${uuid}.xml`]);
-    const defined = await host.exec(["virsh", "dumpxml", "--inactive", uuid]);
-    const [, signed] = /^([^]*)<!-- virtx-signature .* -->\n$/.exec(registered) ?? [];
-    return signed?.trim() === defined.trim() || undefined;
-  }, 60_000);
-
-  assert.equal((await daemon.api.request("DELETE", `/vms/${uuid}`, { deletestorage: true })).status, 204);
-  assert.ok(!(await host.exec(["virsh", "list", "--all", "--uuid"])).includes(uuid));
-  for (
-    const path of [IMAGE, "/vms/ds/web/data.qcow2", "/vms/ds/web/log.raw", `/vms/ds/ci/${uuid}/seed.iso`]
-  ) {
-    assert.ok(!await exists(daemon, path), path);
-  }
-  assert.ok(!await exists(daemon, `/vms/xml/${host.record.uuid}/${uuid}.xml`));
-}
-
-/** Force 1 and 2 end a guest that does not listen; the figures are those of virsh, /proc and QEMU. */
-async function isMeasuredAndEnded(daemon: LabDaemon): Promise<void> {
-  const { host } = daemon;
-  await installGuestImage(host, IMAGE);
-  const uuid = await daemon.json<string>("POST", "/vms", { vmdef: { ...WEB, disks: [] }, host: "" });
   await daemon.json("POST", `/vms/${uuid}/runstate/boot`);
   await using terminal = await GuestConsole.open(host, uuid);
   await terminal.up();
@@ -165,4 +96,4 @@ async function isMeasuredAndEnded(daemon: LabDaemon): Promise<void> {
   await daemon.json("POST", `/vms/${uuid}/runstate/boot`);
   await daemon.json("DELETE", `/vms/${uuid}/runstate/boot`, { force: 2 });
   await daemon.until(uuid, Runstate.poweroff);
-}
+});

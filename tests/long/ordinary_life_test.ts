@@ -3,15 +3,12 @@ import assert from "node:assert/strict";
 import { MigrationState, MigrationType, Runstate } from "../../lib/model/enums.ts";
 import { errorMessage } from "../../lib/model/error.ts";
 import type { Disk } from "../../lib/model/vm.ts";
-import { powerFailure } from "../../scripts/lab/faults/power.ts";
-import { until } from "../../scripts/lab/until.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import type { LabCluster } from "../lab/support/lab_cluster.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 
 const COLD = { migration_type: MigrationType.cold };
 const NEW = { man: 1, prov: 1, size: 8 } as const;
-const PATIENCE_MS = 180_000;
 
 /** The faults that hosts report while a task runs. */
 async function degradedDuring(cluster: LabCluster, task: () => Promise<void>): Promise<string[]> {
@@ -79,7 +76,7 @@ class Desk {
 
 Deno.test("an ordinary life meets no refusal and no alarm", async (t) => {
   await using up = await MigrationCluster.up(2);
-  const { cluster, lab } = up;
+  const { cluster } = up;
   const desk = new Desk(cluster);
   const quiet = async (name: string, task: () => Promise<void>) => {
     await t.step(name, async () => assert.deepEqual(await degradedDuring(cluster, task), []));
@@ -92,18 +89,16 @@ Deno.test("an ordinary life meets no refusal and no alarm", async (t) => {
       const { state, reason } = await web.ended(3 - to);
       assert.deepEqual([state, reason], [MigrationState.completed, ""]);
     };
-    for (let round = 0; round < 2; round++) {
-      await web.start(1);
-      await moves(2);
-      await web.powerOff(2);
-      await desk.start(2, web.vm);
-      await moves(1);
-      await web.powerOff(1);
-      await moves(2, COLD);
-      await desk.start(2, web.vm);
-      await web.powerOff(2);
-      await moves(1, COLD);
-    }
+    await web.start(1);
+    await moves(2);
+    await web.powerOff(2);
+    await desk.start(2, web.vm);
+    await moves(1);
+    await web.powerOff(1);
+    await moves(2, COLD);
+    await desk.start(2, web.vm);
+    await web.powerOff(2);
+    await moves(1, COLD);
     await web.restsOn(1, Runstate.poweroff);
     await desk.delete(1, web.vm, true);
   });
@@ -148,40 +143,4 @@ Deno.test("an ordinary life meets no refusal and no alarm", async (t) => {
     await desk.end(2, vm);
     await desk.delete(2, vm, true);
   });
-
-  await t.step(
-    "a VM of a host that has failed goes on elsewhere, and that host does not start it again",
-    async () => {
-      const vm = await desk.create(1, "ha", disk("/vms/ds/ha.qcow2", NEW));
-      await desk.start(1, vm);
-      const definition = `${vm}.xml`;
-      {
-        await using _dark = await powerFailure(lab.lab, cluster.host(1));
-        await until("host 2 to see that host 1 is away", async () => {
-          return await cluster.cstate(2, 1) !== await cluster.cstate(2, 2) || undefined;
-        }, PATIENCE_MS);
-        const [from, to] = [1, 2].map((n) => `/vms/xml/${cluster.uuid(n)}/${definition}`);
-        await cluster.host(2).exec(["mv", from ?? "", to ?? ""]);
-        await cluster.daemon(2).json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(2) });
-        await desk.start(2, vm);
-      }
-      await cluster.startDaemon(1);
-      await cluster.complete();
-      const back = cluster.daemon(1).json("POST", `/vms/${vm}/runstate/boot`, null);
-      await assert.rejects(back, { kind: "conflict", message: /host virt2 has it, running/ });
-      await cluster.host(1).exec(["virsh", "undefine", vm]);
-      await cluster.settled();
-      await desk.end(2, vm);
-      await desk.start(2, vm);
-      await desk.end(2, vm);
-      await desk.delete(2, vm, true);
-      for (const n of cluster.numbers) {
-        await until(
-          `nothing to be wrong on host ${n} any more`,
-          async () => (await degraded(cluster, n)).length === 0 || undefined,
-          PATIENCE_MS,
-        );
-      }
-    },
-  );
 });

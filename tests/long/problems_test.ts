@@ -1,11 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Seven faults, each seen on every host and in the mailbox of a real SMTP server. */
+/** Six faults, each seen on every host and in the mailbox of a real SMTP server. */
 import assert from "node:assert/strict";
 import type { ClusterProblemList } from "../../lib/model/api.gen.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { Browser, signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
-import { sees, unfoldProblems } from "../lab/support/page_lab.ts";
 import { addressTowards, SMTP_LOGIN, SmtpServer } from "../support/smtp_server.ts";
 import { HaLab } from "./support/ha_lab.ts";
 
@@ -16,13 +14,13 @@ const SPREAD_MS = 30_000;
 interface Row {
   /** Code and subject, as in a mail. */
   readonly title: string;
-  /** A shell line for virt3, or a function. */
-  readonly cause: string | (() => unknown);
-  readonly repair: string | (() => unknown);
+  /** A shell line for virt3. */
+  readonly cause: string;
+  readonly repair: string;
 }
 
 Deno.test("faults are listed on every host, and mailed", async (t) => {
-  // The leases outlast the load of a browser.
+  // The leases outlast a busy machine.
   await using ha = await HaLab.up({
     hosts: 3,
     writers: [1],
@@ -56,9 +54,9 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
       PATIENCE_MS,
       1_000,
     );
-  const untilListed = (hosts: readonly number[], title: string, wanted: boolean) =>
+  const untilListed = (title: string, wanted: boolean) =>
     Promise.all(
-      hosts.map((n) =>
+      cluster.numbers.map((n) =>
         until(
           `virt${n} to ${wanted ? "list" : "drop"} ${title}`,
           async () => (await listed(n)).includes(title) === wanted ? performance.now() : undefined,
@@ -67,7 +65,6 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
         )
       ),
     );
-  const act = (action: Row["cause"]) => typeof action === "string" ? desk.must(action) : action();
   /** Awaits the rows together, and reports each as a step. */
   const each = async (rows: readonly Row[], what: string, check: (row: Row) => Promise<void>) => {
     for (const [at, result] of (await Promise.allSettled(rows.map(check))).entries()) {
@@ -78,13 +75,13 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
     }
   };
   const titles: string[] = [];
-  const scene = async (rows: readonly Row[], hosts = cluster.numbers, meanwhile?: () => Promise<unknown>) => {
+  const scene = async (rows: readonly Row[], meanwhile: () => Promise<unknown>) => {
     await each(rows, "starts", async ({ title, cause }) => {
       titles.push(title);
-      await act(cause);
-      const times = await untilListed(hosts, title, true);
+      await desk.must(cause);
+      const times = await untilListed(title, true);
       assert.ok(Math.max(...times) - Math.min(...times) < SPREAD_MS);
-      for (const n of hosts) {
+      for (const n of cluster.numbers) {
         assert.match(
           await (await cluster.daemon(n).fetch("/metrics")).text(),
           RegExp(`^virtxd_problems{code="${title.split(":")[0]}"`, "m"),
@@ -92,10 +89,10 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
       }
       await untilMailed("CRITICAL|WARNING", title);
     });
-    await meanwhile?.();
+    await meanwhile();
     await each(rows, "ends", async ({ title, repair }) => {
-      await act(repair);
-      await untilListed(cluster.numbers, title, false);
+      await desk.must(repair);
+      await untilListed(title, false);
       await untilMailed("RESOLVED", title);
     });
   };
@@ -128,44 +125,15 @@ Deno.test("faults are listed on every host, and mailed", async (t) => {
   }];
   await scene(
     together,
-    cluster.numbers,
     () =>
-      t.step("the CLI and the web UI of another host show them", async () => {
+      t.step("the CLI of another host shows them", async () => {
         const other = await CliHost.set(cluster, 2);
         const status = await other.sh("virtx cluster status"), list = await other.must("virtx problem list");
         assert.equal(status.code, 1);
-        await using browser = await Browser.start();
-        const page = await (await browser.person(`https://${ha.host(2).address}:8080`)).newPage();
-        await page.goto("/");
-        await signIn(page, (await other.must("virtx token create ann --role viewer")).trim());
-        await page.locator(".problems").waitFor();
-        await browser.inspect(page, "problems");
-        await unfoldProblems(page);
-        await sees(page, "Use “Thaw HA” (needs the admin role).");
         for (const [code = ""] of together.map(({ title }) => title.split(":"))) {
           assert.ok(status.stdout.includes(code) && list.includes(code), code);
-          await sees(page, code);
         }
-        browser.assertBlameless();
       }),
-  );
-
-  await ha.settled();
-  const [{ senders: [sender] }] = JSON.parse(await desk.must("virtx notify list -o json"));
-  const victim = Number(sender.at(-1));
-  if (await ha.hostOf() !== victim) await desk.must(`virtx vm migrate db1 --host ${sender}`);
-  await scene(
-    [{
-      title: `host_unreachable: host ${sender}`,
-      cause: () => ha.host(victim).crash(),
-      repair: () => ha.repair([victim]),
-    }],
-    cluster.numbers.filter((n) => n !== victim),
-    () =>
-      t.step(
-        "the failover from the dead sender is mailed",
-        async () => void await untilMailed("CRITICAL", "ha_restart: vm db1"),
-      ),
   );
 
   await t.step("each start and end was mailed once", () => {

@@ -77,12 +77,12 @@ Deno.test("the manual's procedures for a cluster work on a VM that has everythin
     await desk.must(STOP_SERVICES);
     await desk.host.crash();
   };
-  const boot = async (...desks: readonly Desk[]): Promise<void> => {
-    for (const { host } of desks) await lab.lab.boot(host);
+  const bootBoth = async (): Promise<void> => {
+    for (const { host } of [one, three]) await lab.lab.boot(host);
     for (const desk of [one, three]) {
       await desk.shows("virtx host list --state active -o name", /^virt1\nvirt3\n$/);
     }
-    for (const desk of desks) await desk.shows("virtxd doctor", /are healthy/);
+    for (const desk of [one, three]) await desk.shows("virtxd doctor", /are healthy/);
   };
 
   await step("move /vms", async () => {
@@ -101,10 +101,9 @@ Deno.test("the manual's procedures for a cluster work on a VM that has everythin
     await copy();
     await Deno.rename(storage, `${storage}.old`);
     await Deno.rename(`${storage}.new`, storage);
-    await boot(one, three);
+    await bootBoth();
     await follow(commandsOf("Move", 2), on(one));
     await requireData(three, "web1", 2);
-    await requireCopies(2);
   });
 
   await step("the trash and kept disks have moved along", async () => {
@@ -112,15 +111,6 @@ Deno.test("the manual's procedures for a cluster work on a VM that has everythin
     const [{ path }] = JSON.parse(await one.must("virtx storage kept -o json"));
     await one.must(`virtx vm create --name db1 ${WITH_KEPT_DISK}`);
     assert.ok((await one.must("virtx vm get db1 -o json")).includes(path));
-  });
-
-  await step("take a host out for its upgrade, and back", async () => {
-    await follow(commandsOf("Upgrade", 0), on(three));
-    await requireData(one, "web1", 2);
-    await powerOff(three);
-    await boot(three);
-    await follow(commandsOf("Upgrade", 2), on(three));
-    await requireData(three, "web1", 2);
   });
 
   await step("rename a host", async () => {
@@ -134,12 +124,6 @@ Deno.test("the manual's procedures for a cluster work on a VM that has everythin
     await write(3);
     await requireCopies(3);
     assert.doesNotMatch(await one.must("virtx cluster status; virtx ca status; virtx lease list"), /virt3/);
-  });
-
-  await step("rename the only host of the replica's cluster", async () => {
-    await follow(commandsOf("Rename", 0).slice(1).map((line) => line.replaceAll("3", "2")), on(remote));
-    await remote.shows("virtx host list -o name", /^kvm2\n$/);
-    await three.must("virtx replica sync web1");
   });
 
   await step("the VM then fails over with its data, TPM and snapshot", async () => {

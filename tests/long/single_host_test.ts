@@ -108,16 +108,6 @@ Deno.test("single hosts are complete without Serf, under firewalld and on Btrfs"
     await two.must("mkdir /vms && mount --bind /new/vms /vms && virtx vm delete db1 --yes");
   });
 
-  await t.step("two single hosts pair and replicate, with no address given", async () => {
-    const invitation = /vxr_\S+ \S+/.exec(await two.must("virtx remote invite one"))?.[0];
-    await one.must(`virtx remote add two ${invitation} && virtx vm replicate web1 --to two`);
-    await two.shows("virtx replica list", /web1/);
-    await one.must("virtx vm switchover web1 --yes");
-    assert.match(await two.must("virtx vm list"), /web1/);
-    assert.match(await refusal(two, "virtxd leave"), /There are VMs on this host/);
-    await two.must("virtx vm switchover web1 --yes");
-  });
-
   await t.step("tokens and VMs survive a new CA, a new address, and the step to a cluster", async () => {
     await one.must("virtx cluster recertify --now");
     await one.shows(

@@ -94,13 +94,6 @@ export function problemLine(page: Page, code: string): Locator {
   return page.locator(`.problems li[data-code="${code}"]`);
 }
 
-/** Opens all that the list of problems has folded. */
-export async function unfoldProblems(page: Page): Promise<void> {
-  const folded = page.locator(".problems [aria-expanded=false]").or(button(page, "All \\d+ problems"));
-  await folded.first().waitFor();
-  while (await folded.count() > 0) await folded.first().click();
-}
-
 /** The row of a VM in the list. */
 export function rowOf(page: Page, name: string): Locator {
   return page.getByRole("row").filter({ has: page.getByRole("link", { name, exact: true }) });
