@@ -5,10 +5,10 @@ import type { Stack } from "../stack/stacks.ts";
 import { durationOf, type Durations, entryName } from "./durations.ts";
 import type { Part } from "./parts.ts";
 
-/** The guests whose every write is checked. Each stack runs them. */
-const GUEST_TESTS: readonly string[] = ["lab/writing_guest", "long/trimming_guest"];
+/** The guests whose every write is checked, for a stack that has the same QEMU series as another. */
+const GUEST_TESTS: readonly string[] = ["lab/trimming_guest", "lab/writing_guest"];
 
-/** The other tests whose result depends on what QEMU and libvirt do. */
+/** The tests whose result depends on what QEMU and libvirt do. */
 const ENGINE_TESTS: readonly string[] = [
   "lab/disk_copies",
   "lab/domain_edit",
@@ -33,7 +33,9 @@ const ENGINE_TESTS: readonly string[] = [
   "lab/snapshots",
   "lab/tls_migration",
   "lab/untested_qemu",
+  "lab/writing_guest",
   "long/migration_blockers",
+  "long/trimming_guest",
 ];
 
 /** The tests that only the modular stack can run. */
@@ -41,7 +43,7 @@ const MODULAR_TESTS = "tests/modular";
 
 /** The files and directories that a stack runs before a release. */
 export function stackTests(stack: Stack): readonly string[] {
-  const names = [...GUEST_TESTS, ...stack.runsEngineTests ? ENGINE_TESTS : []];
+  const names = stack.runsEngineTests ? ENGINE_TESTS : GUEST_TESTS;
   return [...names.map((name) => `tests/${name}_test.ts`), ...stack.isModular ? [MODULAR_TESTS] : []];
 }
 

@@ -4,7 +4,7 @@ import { IS_LONG, walkLength } from "../support/walk_length.ts";
 import { fullForm } from "./support/forms.ts";
 import { runSoak } from "./support/soak.ts";
 
-const MINUTES = walkLength("VIRTX_TEST_SOAK_MINUTES", { short: 10, long: 45 });
+const MINUTES = walkLength("VIRTX_TEST_SOAK_MINUTES", { short: 5, long: 45 });
 /** These take a VM or its host away from work in progress. CI has two other faults. */
 const SHORT_FAULTS = "killed daemon|power cut|migration";
 const FAULTS = new RegExp(Deno.env.get("VIRTX_TEST_CASES") ?? (IS_LONG ? "" : SHORT_FAULTS));

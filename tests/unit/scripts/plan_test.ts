@@ -161,11 +161,13 @@ Deno.test("each stack runs the writing guests after a survey of its own, and two
   );
   const filesOn = (stack: string) =>
     parts.filter((part) => part.stack === stack).flatMap(({ files }) => files).sort();
-  const guests = ["tests/lab/writing_guest_test.ts", "tests/long/trimming_guest_test.ts"];
+  const guests = ["tests/lab/trimming_guest_test.ts", "tests/lab/writing_guest_test.ts"];
   assert.deepEqual(filesOn("backports"), guests);
   assert.deepEqual(filesOn("modular"), [...guests, "tests/modular/single_host_test.ts"]);
   assert.deepEqual(filesOn("sid"), filesOn("trixie"));
-  assert.ok([...guests, "tests/lab/migration_test.ts"].every((file) => filesOn("sid").includes(file)));
+  for (const name of ["lab/writing_guest", "long/trimming_guest", "lab/migration"]) {
+    assert.ok(filesOn("sid").includes(`tests/${name}_test.ts`), name);
+  }
   for (const { needs, stack } of parts.filter(({ command }) => !command)) {
     assert.ok(needs.includes("build") && needs.includes(`${stack}: survey`));
   }
