@@ -20,6 +20,19 @@ import { boot, end } from "./support/contested_disk.ts";
 const OUTAGE_S = walkLength("VIRTX_TEST_OUTAGE_S", { short: 110, long: 300 });
 const OPTIONS = { args: ["--lease-io-timeout", "5"] };
 
+/**
+ * Lets processes run for a tenth of each second, until disposed. A guest whose firmware waits for its disk
+ * would keep a core busy.
+ */
+async function throttle(cli: CliHost, pids: string): Promise<AsyncDisposable> {
+  await cli.must("touch /run/throttle");
+  await cli.must(`pids="${pids}"
+    while [ -e /run/throttle ]; do
+      kill -STOP $pids; sleep 0.9; kill -CONT $pids; sleep 0.1
+    done &>/dev/null </dev/null &`);
+  return { [Symbol.asyncDispose]: async () => void await cli.must("rm /run/throttle") };
+}
+
 Deno.test("an outage of /vms costs the least it can", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
   await using storage = await FuseStorage.mount(lab.host(1));
@@ -113,6 +126,7 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     await delay(1_000);
     using _hung = storage.hang();
     await here.must(`kill -CONT ${guests}`);
+    await using _throttled = await throttle(here, `${guests} ${free.pid}`);
     const began = Date.now();
     await step("status counts down to the moment at which sanlock acts", async () => {
       const countdown = async () => /sanlock kills (.*?) in (\d+) s/.exec(await health()) ?? undefined;
@@ -164,6 +178,7 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     cluster.daemon(1).process.kill("SIGKILL");
     {
       using _hung = storage.hang();
+      await using _throttled = await throttle(here, `${leased.pid} ${free.pid}`);
       await delay(45_000);
     }
     await cluster.startDaemon(1, OPTIONS);
