@@ -13,16 +13,7 @@ import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../support/bmc
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { differenceOf, dryRunRoutes, findingsIn } from "../support/dry_run_comparison.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
-
-/**
- * Prints all that a request could change on a host. It leaves out what changes by itself, like leases. Of the
- * registry it only has the sizes, because its files are signed anew in the background.
- */
-const STATE = `
-find /vms /var/lib/virtxd /etc/libvirt/qemu -type f \\
-  -not -path '/vms/lock/*' -not -path '*/audit/*' -not -path '*/alive/*' -not -path '*/history/*' -not -path '*/ha/hosts/*' \\
-  -not -path '*/restic/*' -not -path '*/work-slots/*' -not -name objects.json -not -name heartbeats -not -path '*/bases/*' -not -path '*/index/*' -not -name 'seen-*' -not -name '*.tmp' | sort | xargs -r cksum 2> /dev/null | sed '\\, /vms/xml/,s/^[0-9]*//'
-virsh list --all`;
+import { HostState } from "./support/host_state.ts";
 
 Deno.test("a dry run changes nothing, and is refused like its change", async (t) => {
   await using lun = await Lun.create(64, "naa.600140500000000000000000000000d7");
@@ -34,10 +25,8 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   await untilJoined(cluster);
   const [one, two, nobody] = [cluster.uuid(1), cluster.uuid(2), crypto.randomUUID()];
   const step = dependentSteps(t);
-  const state = async () =>
-    (await Promise.all([1, 2].map((n) => lab.host(n).run(["sh", "-c", STATE])))).flatMap(({ stdout }) =>
-      stdout.split("\n")
-    );
+  const hosts = await Promise.all([1, 2].map((n) => HostState.of(lab.host(n))));
+  const state = () => hosts.flatMap((host) => host.lines());
   const asked = new Set<string>();
 
   /** Host 2 is asked, so most requests are forwarded. */
@@ -64,19 +53,19 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     asked.add(request.replace(/\?.*/, ""));
     // The previous request's entry in the operation log reaches the registry in the background.
     let before: string[] = [];
-    const isStill = async () => {
+    const isStill = () => {
       const earlier = before;
-      before = await state();
+      before = state();
       // A changed access list also takes a moment to reach the other host.
       const accessLists = new Set(before.filter((line) => line.endsWith(" /var/lib/virtxd/access.json")));
       return earlier.join() === before.join() && accessLists.size <= 1 || undefined;
     };
-    await until("the hosts to settle", isStill, 60_000, 300);
+    await until("the hosts to settle", isStill, 60_000, 450);
     const answer = await send(
       `${request}${request.includes("?") ? "&" : "?"}dry_run=true`,
       body,
     );
-    const changed = new Set(before).symmetricDifference(new Set(await state()));
+    const changed = new Set(before).symmetricDifference(new Set(state()));
     assert.deepEqual([...changed], [], request);
     return answer;
   }
@@ -221,6 +210,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await fails(`POST ${vm}/runstate/boot`, { snapshot: "none" }, /no_such_snapshot/);
     await passesOnce(`POST ${vm}/runstate/boot`, null, /wrong_state/);
     await passesOnce(`POST ${vm}/runstate/pause`, null, /wrong_state/);
+    assert.match(state().join("\n"), /^state='paused' /m);
     await passesOnce(`DELETE ${vm}/runstate/pause`, null, /wrong_state/);
     for (const signal of ["reset", "nmi", "rescan"]) await passes(`POST ${vm}/runstate/${signal}`);
     await passes(`POST ${vm}/runstate/keys`, { keys: ["a"] });
