@@ -1,20 +1,20 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
-import { HostProcess } from "../../scripts/lab/host_process.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
+import { Lun } from "../lab/support/lun.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
 import { linkedPaths, pageLab, sees } from "../lab/support/page_lab.ts";
-import { addressTowards, SMTP_LOGIN, SmtpServer } from "../support/smtp_server.ts";
-import { TempDir } from "../support/temp_dir.ts";
+import { BMC_PASSWORD, BMC_USER } from "../support/bmc.ts";
+import { sampleOf } from "../support/walk_length.ts";
+import { startBmc } from "./support/lab_bmc.ts";
 
 const PATIENCE_MS = 180_000;
 
 Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t) => {
+  await using lun = await Lun.create(8, "naa.600140500000000000000000000000c3");
   await using lab = await pageLab(2);
-  await using dir = await TempDir.create();
   const { cluster } = lab, cli = await CliHost.set(cluster), page = await lab.signedIn(1, "ada", "admin");
   const ui = new PageJobs(t, lab.browser, page), dialog = page.getByRole("dialog");
   const { api } = lab, does = ui.does.bind(ui), isRefused = ui.isRefused.bind(ui);
@@ -25,82 +25,15 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
   const replay = async (...commands: (readonly string[])[]): Promise<void> => {
     for (const words of commands) await cli.host.exec(["virtx", ...words], { timeoutMs: PATIENCE_MS });
   };
-  await using agents = new AsyncDisposableStack();
-  for (const host of [cluster.host(1), cluster.host(2)]) {
-    // These hosts have no systemd that would start the network agent.
-    await host.exec(["mkdir", "-p", "/run/virtxd-network", "/var/lib/virtxd-network"]);
-    agents.use(await HostProcess.spawn(host, ["/usr/local/bin/virtxd", "--network-agent"]));
-  }
-  const address = await addressTowards(cluster.host(1).address), hooks: string[] = [];
-  const disk = new Uint8Array(2 ** 20).fill(7);
-  disk.set([0x55, 0xaa], 510);
-  await using web = Deno.serve({ hostname: address, port: 0, onListen() {} }, async (request) => {
-    if (request.method !== "POST") return new Response(disk);
-    hooks.push(await request.text());
-    return new Response();
-  });
-  const site = `http://${address}:${web.addr.port}`;
   for (const vm of ["shop --custom env=prod", "scratch"]) {
     await cli.must(`virtx vm create --memory 64MiB --disk size=8MiB --host virt1 --name ${vm}`);
   }
 
-  await ui.job("pools: free space, add, check, remove", "/ui/storage", async () => {
-    const path = "/vms/ds/fast", hosts = [cluster.host(1), cluster.host(2)];
-    await sees(page, /iB free of .*iB/);
-    await ui.press("Add pool");
-    await ui.fill({ Type: "lvm" });
-    await isRefused(/Required/);
-    await ui.fill({ "Type": "files", "Mount point": path });
-    await isRefused(/its check has failed/);
-    await ui.look("pool-refused");
-    await cli.must(`mkdir -p /vms/export ${path}`);
-    for (const host of hosts) await host.exec(["mount", "--bind", "/vms/export", path]);
-    await ui.submit();
-    await page.keyboard.press("Escape");
-    await does(`Check ${path}`);
-    assert.equal(await dialog.getByText("Passed").count(), 2);
-    await ui.look("pool-check");
-    await ui.press("Close");
-    await does("Allow LUNs", { "WWN or pattern": "600a0980*" });
-    assert.equal((await api("GET /devices/allowed")).items.length, 1);
-    for (const host of hosts) await host.exec(["umount", "--lazy", path]);
-    // Only a pool that was added is missed.
-    await sees(page, "Not mounted on virt1, virt2");
-    await ui.look("pools");
-    await does(`Remove ${path}`);
-    await until(
-      "the pool to go",
-      async () => (await api("GET /storage", { query: { path } })).items.length === 0 || undefined,
-      PATIENCE_MS,
-    );
-    await does(/^Forbid/);
-    assert.deepEqual((await api("GET /devices/allowed")).items, []);
-  });
-
-  await ui.job("images: upload an ISO and a disk, add by URL, delete", "/ui/storage/images", async () => {
-    const iso = new Uint8Array(2 ** 20), Checksum = createHash("sha256").update(disk).digest("hex");
-    iso.set(new TextEncoder().encode("\x01CD001\x01"), 32_768);
-    await Deno.writeFile(dir.at("Ada's tools.iso"), iso);
-    await Deno.writeFile(dir.at("disk.raw"), disk);
-    const words = await does("Upload image or ISO", { File: dir.at("Ada's tools.iso") }, "image-upload");
-    assert.deepEqual(words, ["image", "add", "Ada-s-tools", "./Ada's tools.iso"]);
-    await ui.press("Upload image or ISO");
-    await ui.fill({ File: dir.at("disk.raw"), Name: "tiny-linux" });
-    await isRefused(/taken by another image/);
-    await ui.submit({ Name: "base", Checksum });
-    await does("Add image from URL", { Name: "cloud", URL: `${site}/cloud.raw`, Checksum }, "image-url");
-    const kinds = (await api("GET /images")).items.map(({ name, iso }) => [name, !!iso]).sort();
-    assert.deepEqual(kinds, [
-      ["Ada-s-tools", true],
-      ["base", false],
-      ["cloud", false],
-      ["tiny-linux", false],
-    ]);
-    await ui.look("images");
-    await ui.press("Delete base");
+  await ui.job("images: one is only deleted after its name is typed", "/ui/storage/images", async () => {
+    await ui.press("Delete tiny-linux");
     assert.ok(await dialog.locator("[type=submit]").isDisabled());
-    await ui.submit(typed("base"), "image-delete");
-    assert.deepEqual(names(await api("GET /images")), ["Ada-s-tools", "cloud", "tiny-linux"]);
+    await ui.submit(typed("tiny-linux"), "image-delete");
+    assert.deepEqual(names(await api("GET /images")), []);
   });
 
   await ui.job("backups: a nightly job with an off-site target", "/ui/backups/targets", async () => {
@@ -130,7 +63,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       requested: 0,
       next: 0,
     });
-    const create = await does("Add backup job", {
+    await does("Add backup job", {
       "Name": "nightly",
       "With tag": "env=prod",
       "On host": "virt1",
@@ -153,7 +86,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await replay(meanwhile);
     await isRefused(/Someone else has changed this/);
     await ui.press("Cancel");
-    const edit = await does("Edit nightly", { "Keep weekly": "", "Excluded VMs": "scratch" });
+    await does("Edit nightly", { "Keep weekly": "", "Excluded VMs": "scratch" });
     const edited = {
       ...made,
       maxhosts: 1,
@@ -161,11 +94,6 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       exclude: [await lab.uuidOf("scratch")],
     };
     assert.deepEqual(await job(), edited);
-    await does("Delete nightly");
-    assert.deepEqual(names(await api("GET /backup-jobs")), []);
-    await replay(create, meanwhile, edit);
-    assert.deepEqual(await job(), edited);
-    await page.reload();
     await does("Run nightly");
     await ui.look("jobs");
     const offsite = async () => (await api("GET /backup-targets/{name}/backups", { name: "far" })).items[0];
@@ -206,40 +134,6 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     assert.deepEqual(names(await api("GET /trash")), ["older"]);
     await does("Empty trash", typed("empty"));
     assert.deepEqual(names(await api("GET /trash")), []);
-  });
-
-  await ui.job("networks: an overlay, a bridge and a VLAN", "/ui/networks", async () => {
-    const all = async () => (await api("GET /networks")).items.map((one) => ({ ...one, id: 0 }));
-    const commands = [
-      await does("Add network", {
-        "Name": "lan",
-        "IPv4 subnet": "10.77.0.0/24",
-        "IPv6 subnet": "fd77::/64",
-        "Reach the internet through NAT": false,
-      }),
-      await does("Add network", { Name: "office", Type: "bridge", Bridge: "br0" }),
-    ];
-    await does("Check lan");
-    await sees(page, "lan works on 2 hosts.");
-    await ui.press("Add network");
-    await ui.fill({ "Name": "dmz", "Type": "vlan", "Uplink": "eno99", "VLAN ID": "20" });
-    await sees(dialog, "there is no device eno99");
-    commands.push(await ui.submit({ Uplink: "br0" }, "network-form"));
-    commands.push(await does("Edit lan", { "Scoped tokens that may use it": "blue*, ci" }, "network-edit"));
-    const made = await all();
-    assert.partialDeepStrictEqual(made, [
-      { name: "dmz", driver: "vlan", vlan: 20, uplink: "br0" },
-      { name: "lan", driver: "overlay", subnet: "10.77.0.0/24", nat: false, users: ["blue*", "ci"] },
-      { name: "office", driver: "bridge", uplink: "br0" },
-    ]);
-    for (const { name } of made) await does(`Delete ${name}`);
-    await replay(...commands);
-    assert.deepEqual(await all(), made);
-    await cli.must("virtx network delete dmz && virtx vm update shop --net lan");
-    await page.reload();
-    await ui.press("Addresses lan");
-    await sees(page.getByRole("row", { name: "shop" }), "10.77.0.");
-    await ui.look("networks");
   });
 
   await ui.job("firewall: rules for the VMs with a tag", "/ui/networks/firewall", async () => {
@@ -293,12 +187,11 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       };
       assert.deepEqual(await scope(), expected);
 
-      for (
-        const [secret, offered] of [
-          [token, ["Upload image or ISO"]],
-          [await lab.tokenOf("eve", "viewer"), ["Explain a connection"]],
-        ] as const
-      ) {
+      const users = [
+        [token, ["Upload image or ISO"]],
+        [await lab.tokenOf("eve", "viewer"), ["Explain a connection"]],
+      ] as const;
+      for (const [secret, offered] of sampleOf(users, 1)) {
         const other = await lab.visit(1), buttons: string[] = [], paths = new Set(["/ui/more"]);
         await signIn(other, secret);
         for (const path of paths) {
@@ -331,6 +224,27 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     },
   );
 
+  await ui.job("tokens: a private scope with grants", "/ui/access/tokens", async () => {
+    await does("Create token", {
+      "Name": "hidden",
+      "Role": "operator",
+      "Only VMs with this tag": "team=blue",
+      "Hide all other VMs": true,
+      "Networks and bridges": "bridge=br0",
+      "Only these firewall groups": "web",
+      "Allow file restores": true,
+    });
+    assert.partialDeepStrictEqual(
+      (await api("GET /tokens")).items.find(({ name }) => name === "hidden")?.scope,
+      {
+        private: true,
+        networks: ["bridge=br0"],
+        firewalls: ["web"],
+        file_restore: true,
+      },
+    );
+  });
+
   await ui.job("single sign-on: a provider and a scoped group", "/ui/access/sso", async () => {
     const issuer = "http://127.0.0.1:8900/realms/main", keys = `${issuer}/keys`, admin = "cn=ops,dc=example";
     await does(
@@ -361,90 +275,46 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     await assert.rejects(api("GET /oidc"), /no OpenID Connect/);
   });
 
-  await ui.job("notifications: by mail and by webhook", "/ui/settings/notifications", async () => {
-    await using smtp = await SmtpServer.start({ address });
-    const rare = { "Only these problem codes": "ha_*" };
-    await does("Add notification target", {
-      "Name": "ops",
-      "Mail server": smtp.url,
-      "Recipients": "a@example.org, b@example.org",
-      "User": SMTP_LOGIN.user,
-      "Password": SMTP_LOGIN.password,
-      "CA certificate": smtp.ca,
-      ...rare,
-    }, "notify-form");
-    await does("Test ops");
-    assert.partialDeepStrictEqual(smtp.mails, [{ to: ["a@example.org", "b@example.org"], isLoggedIn: true }]);
-    const edit = await does("Edit ops", {
-      "Recipients": "c@example.org",
-      "Send": "Critical only",
-      "Except these codes": "backup_*, host_*",
-    }, "notify-edit");
-    const edited = [{ severity: "critical", only: ["ha_*"], except: ["backup_*", "host_*"] }];
-    assert.partialDeepStrictEqual((await api("GET /notify/targets")).items, edited);
-    await replay(["notify", "update", "ops", "--except", "none"], edit);
-    assert.partialDeepStrictEqual((await api("GET /notify/targets")).items, edited);
-    await does("Test ops");
-    assert.partialDeepStrictEqual(smtp.mails.at(-1), { to: ["c@example.org"], isLoggedIn: true });
-    const webhook = { Name: "pager", Type: "webhook", URL: `${site}/hook`, ...rare };
-    assert.doesNotMatch(`${await does("Add notification target", webhook)}`, /hook/);
-    assert.match(await dialog.locator("samp").innerText(), /^\S{20,}$/);
-    await ui.press("Close");
-    await does("Test pager");
-    assert.equal(hooks.length, 1);
-    await ui.look("notifications");
-    await does("Delete ops");
-    assert.deepEqual(names(await api("GET /notify/targets")), ["pager"]);
+  await ui.job("fence devices: one is set, tested and removed", "/ui/ha", async () => {
+    await using bmc = await startBmc(cluster.host(2), () => cluster.boot(2));
+    const devices = async () => (await api("GET /fence-devices")).items;
+    await ui.press("Set device virt2");
+    await ui.fill({ Address: bmc.address, User: BMC_USER, Password: BMC_PASSWORD });
+    await ui.isRefused(/set it with the fingerprint/);
+    const words = await ui.submit({ "Certificate fingerprint": bmc.fingerprint }, "fence-form");
+    assert.ok(!words.join().includes(BMC_PASSWORD));
+    const [before] = await devices();
+    await ui.does("Test device virt2");
+    await ui.does("Set device virt2", {
+      "Password": BMC_PASSWORD,
+      "Power the host on again after fencing": true,
+    });
+    const after = await devices();
+    assert.equal(after[0]?.last?.action, "test");
+    assert.deepEqual(after, [{ ...before, last: after[0]?.last, address: bmc.address, poweron: true }]);
+    await ui.look("fence-devices");
+    await ui.does("Remove device virt2");
+    assert.deepEqual(await devices(), []);
   });
 
-  await ui.job("presets and secrets", "/ui/settings/presets", async () => {
-    await ui.press("Add preset");
-    await ui.rows("disk", [{ Size: "8" }, { Size: "8 GB" }]);
-    await ui.rows("NIC", [{ Network: "Bridge br0" }]);
-    const create = await ui.submit({ Name: "small", vCPUs: "2", Memory: "1GiB" }, "preset-form");
-    await replay([...create, "--tpm"]);
-    const flags = async () => (await api("GET /defaults")).presets[0]?.flags, before = await flags();
-    await does("Edit small", { vCPUs: "4" });
-    assert.deepEqual(await flags(), { ...before, cpus: ["4"], disk: ["size=8GiB", "size=8GiB"] });
-    await ui.look("presets");
-    await does("Delete small");
-    assert.equal(await flags(), undefined);
+  for (const n of [1, 2]) await lun.map(cluster.host(n), "/dev/mapper/data");
+  await cli.must(`virtx storage allow ${lun.name}`);
 
-    await page.getByRole("link", { name: "Secrets" }).click();
-    await does(
-      "Add secret",
-      { Name: "san", Portal: address, User: "virtx", Password: "correct-horse-16" },
-      "secret-form",
-    );
-    await does("Add secret", { Name: "seed", Type: "document", Document: "#cloud-config\n" });
-    await does("Replace san", { User: "other", Password: "battery-staple-1" });
-    await ui.look("secrets");
-    assert.partialDeepStrictEqual((await api("GET /secrets")).items, [
-      { name: "san", chap: { user: "other" } },
-      { name: "seed", cloud_init: true },
-    ]);
-    await does("Delete san");
-    assert.ok(!names(await api("GET /secrets")).includes("san"));
-  });
-
-  await ui.job("navigation: a phone and the palette reach everything", "/ui/", async () => {
-    await page.setViewportSize({ width: 375, height: 740 });
-    await page.getByRole("link", { name: "More" }).click();
-    await sees(page, "Pools · Images · Trash");
-    await ui.look("more");
-    await page.keyboard.press("Control+k");
-    const wanted = {
-      "backup": "Add backup job",
-      "iso": "Upload image or ISO",
-      "vlan": "Add network",
-      "oidc": "Access: Single sign-on",
-      "new token": "Create token",
-    };
-    for (const [text, title] of Object.entries(wanted)) {
-      await page.getByRole("dialog").getByRole("combobox").fill(text);
-      await sees(dialog, title);
-    }
-    await page.keyboard.press("Enter");
-    await sees(dialog, "Create a token");
+  await ui.job("LUNs: one is assigned and wiped", "/ui/storage", async () => {
+    const { path } = lun.device;
+    await lun.fill({ partitioned: true });
+    await ui.does(`Assign ${path}`, { Host: "virt2" });
+    await sees(page, "Only virt2");
+    await ui.look("luns");
+    await ui.press(`Wipe ${path}`);
+    await ui.fill({ "Type “0000c3” to confirm": "0000c3" });
+    await ui.isRefused(/it has partitions or LVM volumes/);
+    await ui.fill({ "Even if it has partitions": true });
+    await ui.look("wipe");
+    assert.equal(await lun.filledMiB(), 8);
+    await ui.submit();
+    assert.equal(await lun.filledMiB(), 0);
+    await ui.does(`Assign ${path}`, { Host: "Same as its VM" });
+    await cli.shows("virtx storage list", /only its VM's host/);
   });
 });

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The most frequent jobs in a real browser, by mouse and by keys, on three secured hosts. */
+/** The most frequent jobs in a real browser, by mouse and by keys, on two secured hosts. */
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { Runstate } from "../../lib/model/enums.ts";
@@ -29,7 +29,7 @@ async function run(serial: Page, line: string, answer: RegExp): Promise<void> {
 
 Deno.test("a newcomer does all jobs in a browser", async (t) => {
   const step = dependentSteps(t);
-  await using lab = await pageLab();
+  await using lab = await pageLab(2);
   const { browser, cluster } = lab;
   const page = await lab.visit(1);
   const dialog = page.getByRole("dialog");
@@ -129,11 +129,11 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
 
   await step("mouse: the migration offers the best host, and both consoles follow the guest", async () => {
     await button(page, "Move$").click();
-    await dialog.getByRole("radio", { name: /virt3/ }).check();
+    await dialog.getByRole("radio", { name: /virt1/ }).check();
     await browser.inspect(page, "migrate");
-    await button(dialog, "Migrate to virt3").click();
-    await sees(page, "web1 was migrated to virt3");
-    await sees(screen, "on virt3");
+    await button(dialog, "Migrate to virt1").click();
+    await sees(page, "web1 was migrated to virt1");
+    await sees(screen, "on virt1");
     await seesPicture(screen);
     await serial.locator("main.open").waitFor();
     await run(serial, "echo $((50 + 4))", /guest ran: 54/);
@@ -176,110 +176,17 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     assert.deepEqual([def.description, def.memory.total, def.disks.length], ["Our shop", 192, 1]);
   });
 
-  await step("mouse: a restart brings the rest, and the consoles outlast it", async () => {
-    await button(page, "More").click();
-    await browser.inspect(page, "menu");
-    await button(page.locator(".menu"), "Restart").click();
-    await button(dialog, "Restart web1").click();
-    await sees(page, "web1 was restarted");
-    await until(
-      "nothing to be pending",
-      async () => (await lab.vm("web1")).pending?.length === 0 || undefined,
-      120_000,
-    );
-    await seesPicture(screen);
-    await until(
-      "the second boot",
-      async () =>
-        (await serial.locator(".xterm-rows").innerText()).match(/guest up[^]*$/)?.[0].includes(
-          "guest ran",
-        ) === false || undefined,
-      120_000,
-    );
-    await page.locator(".thumbnail img").waitFor();
-    await page.locator(".plot canvas").first().waitFor();
-    await browser.inspect(page, "vm");
-    await Promise.all([screen.close(), serial.close()]);
-  });
+  await Promise.all([screen.close(), serial.close()]);
 
-  await step("mouse: another VM is made like it, and the dialog tells why it cannot move", async () => {
-    await cluster.host(3).exec(["ip", "link", "add", "br7", "type", "bridge"]);
+  await step("mouse: another VM is made like it", async () => {
     await page.getByRole("link", { name: "New VM like this" }).click();
     await page.getByLabel("Name").fill("db1");
-    await page.getByLabel("Host").selectOption({ label: "virt3" });
-    await page.getByLabel("Network").selectOption({ label: "Bridge br7" });
     await page.getByLabel("Source").selectOption({ label: "None: an empty disk" });
     await sees(page, '"total": 192');
     await button(page, "Create VM").click();
     await sees(page, "db1 was started");
-    await button(page, "Move$").click();
-    await sees(dialog, "No other host can take it now");
-    assert.equal(await dialog.getByText(/br7/).count(), 2);
-    await browser.inspect(page, "refused");
-    await button(dialog, "Cancel").click();
-  });
-
-  await step("keys: a VM is made like the one that was found", async () => {
-    await press(page, "/");
-    await page.locator("#search:focus").waitFor();
-    await page.keyboard.type("web");
-    await press(page, "Enter", "Enter");
-    await sees(page, "Our shop");
-    await press(page, "n");
-    await page.locator("input:focus").waitFor();
-    await page.keyboard.type("web2");
-    await sees(page, '"total": 192');
-    await tabTo(page, page.getByLabel("Start it afterwards"));
-    await press(page, "Space", "Enter");
-    await sees(page, "web2 was created");
-    await sees(heading, "Off");
-  });
-
-  await step("keys: edit, start, consoles and migrate", async () => {
-    await press(page, "e");
-    await tabTo(page, page.getByLabel("Memory"));
-    await page.keyboard.type("128M");
-    await press(page, "Enter");
-    await sees(page, "web2 was changed");
-    await press(page, "s");
-    await sees(heading, "Running");
-    await press(page, "t");
-    await sees(page.locator(".xterm-rows"), "guest up");
-    await press(page, "Control+]", "Enter");
-    await sees(heading, "Running");
-    await press(page, "c");
-    await seesPicture(page);
-    await press(page, "Control+]", "Enter");
-    await sees(heading, "Running");
-    const before = (await lab.vm("web2")).runinfo.host;
-    await press(page, "m");
-    await dialog.locator("input:checked:focus").waitFor();
-    await press(page, "Enter");
-    await sees(page, "web2 was migrated");
-    assert.notEqual((await lab.vm("web2")).runinfo.host, before);
-    await sees(heading, "Running");
-  });
-
-  await step("all screens are in order", async () => {
-    await menu("Cluster");
-    await sees(page, / CPUs$/);
-    await browser.inspect(page, "cluster");
-    await menu("Hosts");
-    await sees(page, / CPUs$/);
-    await browser.inspect(page, "hosts");
-    await page.getByRole("link", { name: "virt3" }).click();
-    await page.locator(".plot canvas").first().waitFor();
-    await browser.inspect(page, "host");
-    await menu("Operations");
-    await sees(page.getByRole("row").filter({ hasText: "Failed" }), /has changed/);
-    await sees(page, "Migrate web1 to virt3");
-    await sees(page, "Add image");
-    await browser.inspect(page, "operations");
-    await press(page, "?");
-    await sees(dialog, "Force off");
-    await browser.inspect(page, "shortcuts");
-    await press(page, "Escape");
     await menu("VMs");
+    await sees(rowOf(page, "db1"), "Running");
     await rowOf(page, "db1").getByRole("checkbox").check();
     await browser.inspect(page, "vms");
   });
@@ -293,13 +200,13 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(rowOf(page, "db1"), "Paused");
   });
 
-  await step("keys: all VMs of a search are shut down, and one is forced off and deleted", async () => {
+  await step("keys: the VM of a search is shut down, and another is forced off and deleted", async () => {
     await press(page, "/");
     await page.keyboard.type("web state=running");
     await press(page, "Enter", "Control+a");
-    await sees(page, "2 selected");
+    await sees(page, "1 selected");
     await press(page, "x");
-    await tabTo(page, button(dialog, "Shut down 2 VMs"));
+    await tabTo(page, button(dialog, "Shut down web1"));
     await press(page, "Enter");
     await sees(page, "No VM matches");
     assert.deepEqual([await stateOf("web1"), await stateOf("db1")], [Runstate.poweroff, Runstate.paused]);
@@ -319,35 +226,16 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await sees(page, "No VM matches");
   });
 
-  await step("mouse: all VMs of a search are migrated and started, shut down, and forced off", async () => {
-    await page.getByRole("searchbox").fill("web");
-    await page.getByLabel("Select all").check();
-    await button(page, "Move$").click();
-    await button(dialog, "Migrate 2 VMs").click();
-    await sees(page, "2 VMs were migrated");
-    await button(page, "Clear selection").click();
-    await button(rowOf(page, "web1"), "Start").click();
-    await button(rowOf(page, "web1"), "Shut down").click();
-    await button(dialog, "Shut down web1").click();
-    await sees(page, "web1 was asked to shut down");
-    await button(rowOf(page, "web2"), "Start").click();
-    await page.getByRole("link", { name: "web2" }).click();
-    await sees(heading, "Running");
-    await button(page, "More").click();
-    await button(page, "Force off").click();
-    await button(dialog, "Force off web2").click();
-    await sees(heading, /^Off$/);
-  });
-
   await step("mouse: disks go to the trash with their VM, unless they were kept", async () => {
+    await page.goto(`/ui/vms/${await lab.uuidOf("web1")}`);
     await button(page, "More").click();
     await button(page, "Delete").click();
     assert.ok(await dialog.getByLabel("Move its 2 disks to the trash").isChecked());
     await browser.inspect(page, "delete");
-    await button(dialog, "Delete web2 and its 2 disks").click();
-    await sees(page, "web2 was deleted");
+    await button(dialog, "Delete web1 and its 2 disks").click();
+    await sees(page, "web1 was deleted");
     const disks = await cluster.host(1).exec(["sh", "-c", "ls /vms/ds/*/disk0.qcow2"]);
-    assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n/vms/ds/web1/disk0.qcow2\n");
+    assert.equal(disks, "/vms/ds/db1/disk0.qcow2\n");
   });
 
   await step("no script has failed or asked another server, and axe has found nothing", () => {

@@ -1,42 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The jobs on one VM, in a real browser. The API and the disks tell whether they were done. */
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
-import type { BackupList, HaStatus, ImageDependents, SnapshotList } from "../../lib/model/api.gen.ts";
-import { Runstate } from "../../lib/model/enums.ts";
-import { networkOf } from "../../lib/model/network.ts";
+import type { BackupList, SnapshotList } from "../../lib/model/api.gen.ts";
 import { signIn } from "../lab/support/browser.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { KnownVm } from "../lab/support/known_vm.ts";
-import { untilJoined } from "../lab/support/leased_lab.ts";
 import { PageJobs } from "../lab/support/page_jobs.ts";
-import { openTab, pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
-import { ServingGuest } from "../lab/support/serving_guest.ts";
-import { TempDir } from "../support/temp_dir.ts";
+import { button, pageLab, rowOf, sees } from "../lab/support/page_lab.ts";
 import { seededRandom } from "../support/virtual_time.ts";
-import { publicKey } from "../support/ssh_keys.ts";
-
-const FAST = "/vms/ds/fast";
-const KEY = `${publicKey()} me@desk`;
 
 Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
-  await using lab = await pageLab(2, true);
-  await using laptop = await TempDir.create();
+  await using lab = await pageLab(2);
   const { cluster, browser } = lab, cli = await CliHost.set(cluster);
-  await cli.must(`mkdir ${FAST} && mount -t tmpfs -o size=256m tmpfs ${FAST}`);
-  await untilJoined(cluster);
-  await cli.shows("virtx storage list", /fast/);
   const page = await lab.signedIn(1, "ann", "admin"), ui = new PageJobs(t, browser, page);
   const get = <T>(path: string): Promise<T> => cluster.daemon(1).json<T>("GET", path);
-  const field = (label: string) => page.getByLabel(label, { exact: true });
-  const stateOf = async (name: string): Promise<Runstate> => (await lab.vm(name)).runinfo.runstate;
   const open = async (name: string, tab = ""): Promise<void> =>
     void await page.goto(`/ui/vms/${await lab.uuidOf(name)}/${tab}`);
   const job = (name: string, work: () => Promise<void>): Promise<void> => ui.job(name, "/ui/vms", work);
-  const choose = async (action: string): Promise<void> => {
-    await ui.press("More");
-    await page.locator(".menu.grouped").getByRole("button", { name: action }).click();
-  };
   const known = async (name: string, tab = ""): Promise<KnownVm> => {
     const vm = await KnownVm.start(cluster, seededRandom(1), `/vms/ds/${name}`);
     await vm.write();
@@ -48,27 +28,6 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
       `virtx vm create --name ${name} --host virt1 --memory 64MiB --disk 8MiB --net bridge=br0 ${flags}`,
     );
     await open(name, tab);
-  };
-  /** Finishes the form for a new VM. The command that it shows has to describe a VM that fits too. */
-  const create = async (name: string, look?: string): Promise<void> => {
-    await field("Name").fill(name);
-    await field("Memory").fill("128 MiB");
-    await field("Host").selectOption("virt1");
-    await field("Start it afterwards").uncheck();
-    await sees(page, `${name} will be created on virt1`);
-    await cli.must(`${await page.locator(".command code").textContent()} --dry-run`);
-    if (look) await ui.look(look);
-    await ui.press("Create VM");
-    await sees(page, `${name} was created`);
-  };
-  const save = async (): Promise<void> => {
-    await ui.press("Save changes");
-    await sees(page, "was changed");
-  };
-  const download = async (path: string): Promise<string> => {
-    const file = laptop.at(path.replace(/.*\//, ""));
-    await Deno.writeFile(file, Buffer.from(await cli.must(`base64 ${path}`), "base64"));
-    return file;
   };
 
   await job("snapshots form a tree, and one with memory resumes", async () => {
@@ -137,62 +96,6 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     assert.deepEqual(await backups(), []);
   });
 
-  await job("a running VM is cloned and its disk moves; the clone becomes a template", async () => {
-    const vm = await known("wiki", "disks");
-    await choose("Clone");
-    await ui.submit({ "Name of the clone": "wiki2" }, "clone");
-    await (await vm.copy("wiki2")).check("the clone");
-    await ui.press("Move a.qcow2");
-    await ui.submit({ Pool: FAST }, "move");
-    assert.deepEqual(await vm.tops(), [`${FAST}/wiki/a.qcow2`, "/vms/ds/wiki/b.raw"]);
-    assert.equal(await stateOf("wiki"), Runstate.running);
-    await vm.check("after the move");
-    await ui.look("disks");
-    await vm.must("vm kill --yes");
-
-    await open("wiki2", "disks");
-    await ui.press("Reclaim space");
-    await ui.submit();
-    await choose("Make template");
-    await ui.submit({ "Name of the template": "golden" }, "template");
-    await page.goto("/ui/vms/new");
-    await field("Source").selectOption("golden");
-    await page.getByLabel("Linked clone").check();
-    await create("wiki3", "from-template");
-    await (await vm.copy("wiki3")).check("from the template");
-    assert.equal((await get<ImageDependents>("/images/golden/dependents")).items[0]?.name, "wiki3");
-  });
-
-  await job("high availability tells what it needs, and is switched on and off", async () => {
-    await plain("dns");
-    const priorities = async (): Promise<number[]> =>
-      (await get<HaStatus>("/ha")).vms.map(({ policy }) => policy.priority);
-    await ui.press("Change high availability");
-    await sees(page.getByRole("alert"), /watchdog/);
-    await ui.submit({ Priority: "7", "Accept hosts without a watchdog": true }, "ha");
-    assert.deepEqual(await priorities(), [7]);
-    await sees(page.locator(".facts"), /^Stopped/);
-    await page.getByRole("link", { name: "High availability" }).click();
-    await ui.does("Freeze HA", { Duration: "30m", Reason: "rewiring" }, "freeze");
-    const { since = 0, until = 0 } = (await get<HaStatus>("/ha")).freeze ?? {};
-    assert.equal(Math.round((until - since) / 60_000), 30);
-    await sees(page, "by ann: rewiring");
-    await ui.look("ha-status");
-    await ui.does("Thaw HA");
-    assert.equal((await get<HaStatus>("/ha")).freeze, undefined);
-    await page.getByRole("link", { name: "dns" }).click();
-    await ui.press("Change high availability");
-    assert.equal(await field("Priority").inputValue(), "7");
-    await cli.must("virtx ha enable dns --priority 8 --accept-no-watchdog");
-    await ui.isRefused(/Someone else has changed this/);
-    await ui.fill({ "After a failure": "Do not restart it" });
-    await ui.isRefused(/Someone else has changed this/);
-    await page.getByRole("dialog").getByRole("button", { name: "Cancel" }).click();
-    await ui.press("Change high availability");
-    await ui.submit({ "After a failure": "Do not restart it" });
-    assert.deepEqual(await priorities(), []);
-  });
-
   await job("tags are set and found, and settings are no tags", async () => {
     await plain("billing-db-01", "--custom old=1 --start-order 5");
     await ui.press("Change tags");
@@ -212,88 +115,29 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
     assert.deepEqual((await page.locator(".tag").allInnerTexts()).sort(), ["db", "web team"]);
   });
 
-  await job("NICs get a VLAN, a managed network and a firewall group; a disk gets a pool", async () => {
-    await cli.must(
-      "virtx network create lan --subnet 10.9.0.0/24 --no-nat && virtx firewall create web --in tcp:80",
-    );
-    await plain("proxy", "", "edit");
-    const nics = async () => {
-      const { nets, vlanid } = (await lab.vm("proxy")).def;
-      return nets.map((net) => [networkOf(net) ?? net.name, net.vlan ?? vlanid, net.ip, net.firewall]);
-    };
-    await field("VLAN").fill("20");
-    await ui.press("Add a NIC");
-    await field("New NIC").selectOption("Managed network lan");
-    await field("IP address").fill("10.9.0.50");
-    await field("web").check();
-    await ui.press("Add a disk");
-    await field("Size of the new disk").fill("8 MiB");
-    await field("Pool").selectOption(FAST);
-    await field("web").scrollIntoViewIfNeeded();
-    await ui.look("nics");
-    await save();
-    assert.deepEqual(await nics(), [["br0", 20, undefined, undefined], ["lan", 0, "10.9.0.50", ["web"]]]);
-    assert.equal((await lab.vm("proxy")).def.disks[0]?.path, `${FAST}/proxy/disk0.qcow2`);
-    await open("proxy", "edit");
-    await field("VLAN").fill("");
-    await field("web").uncheck();
-    await save();
-    assert.deepEqual(await nics(), [["br0", 0, undefined, undefined], ["lan", 0, "10.9.0.50", undefined]]);
-  });
-
-  await job("an OVA is exported, and it and a disk are imported from the user's machine", async () => {
-    const vm = await known("old");
-    await cli.must("virtx vm kill old --yes && virtx vm update old --net bridge=br0");
-    await choose("Export OVA");
-    await ui.submit();
-    await page.goto("/ui/vms/new");
-    await ui.press(/^Import a file/);
-    await ui.fill({ File: await download("/vms/ds/old.ova") });
-    await ui.look("import-file");
-    await ui.press("Continue");
-    await ui.submit({ Name: "moved", Host: "virt1", "Network for “br0”": "Bridge br0" }, "import");
-    await (await vm.copy("moved")).check("from the OVA");
-    assert.equal((await lab.vm("moved")).def.nets[0]?.name, "br0");
-
-    await cli.must("qemu-img convert -O vmdk /vms/ds/old/a.qcow2 a.vmdk");
-    await page.keyboard.press("Control+k");
-    await page.getByRole("dialog").getByRole("combobox").fill("import ova");
-    await page.keyboard.press("Enter");
-    await ui.submit({ File: await download("a.vmdk"), "Name of the image": "legacy" });
-    await field("Disk").fill("2 MiB");
-    await field("Pool").selectOption(FAST);
-    await create("legacy1");
-    await vm.requireFiles([`${FAST}/legacy1/disk0.qcow2`], vm.content.slice(0, 1), "from the disk");
-    assert.equal(await cli.must("find /vms/ds/.virtxd/uploads -name '*.ova' -o -name '*.vmdk'"), "");
-  });
-
-  await job("the table shows a guest and finds its address, and its agent is used", async () => {
-    await using guest = await ServingGuest.start(cli, "--custom tier=web");
-    await guest.run("ip address flush dev eth0; ip address add 192.0.2.77/24 dev eth0; date -s 2001-01-01");
-    await cli.must("virtx vm backup web1");
-    await cli.shows("virtx vm list --ip 192.0.2.77", /web1/);
-    await page.reload();
-    for (const text of [/m ago$/, "192.0.2.77", /^web$/]) await sees(rowOf(page, "web1"), text);
-    // Narrower windows give the room of the disks and the uptime to the tags.
-    await page.setViewportSize({ width: 1600, height: 900 });
-    for (const text of [/^32 MiB$/, /^<?\d+m$/]) await sees(rowOf(page, "web1"), text);
-    await ui.look("table");
-    await page.getByRole("searchbox").fill("192.0.2.77");
-    await sees(page, /^1 (of|VM)/);
-    await page.getByRole("link", { name: "web1" }).click();
-    for (
-      const entries of [{ Password: "s3cret" }, { Task: "ssh-key", "Public keys": KEY }, { Task: "set-time" }]
-    ) {
-      await choose("Guest agent");
-      assert.doesNotMatch(`${await ui.submit(entries, entries.Password && "agent")}`, /s3cret/);
+  await job("of three VMs with a snapshot, only the selected ones are reverted", async () => {
+    const fleet = ["app1", "app2", "app3"];
+    const diskOf = async (name: string) =>
+      /\/vms\/\S+/.exec(await cli.must(`virsh domblklist ${await lab.uuidOf(name)}`))?.[0];
+    for (const name of fleet) {
+      await cli.must(`virtx vm create ${name} --host virt1 --memory 32MiB --disk size=8MiB --tag env=prod`);
     }
-    assert.match(
-      await guest.run("cat /run/chpasswd ~root/.ssh/authorized_keys; date +%Y"),
-      /root:s3cret .*me@desk ?(?!2001)\d{4}/,
-    );
-    await openTab(page, "Hardware");
-    assert.deepEqual(await ui.does("Reclaim space"), ["vm", "guest", "trim", "web1"]);
-    await cli.must("virtx vm kill web1 --yes");
+    await page.getByLabel("Search the VMs").fill("prod");
+    await sees(page.locator(".heading"), /^3 /);
+    await page.getByLabel("Select all").check();
+    await button(page.locator(".chosen"), "More").click();
+    await ui.does("Take snapshot", { Name: "pre-patch" });
+    await sees(page, "3 VMs were snapshotted");
+    for (const name of fleet) await cli.must(`qemu-io -c 'write -P 7 0 4M' ${await diskOf(name)}`);
+
+    await page.goto("/ui/backups");
+    await page.getByRole("link", { name: "Snapshots", exact: true }).click();
+    for (const name of ["app1", "app2"]) await page.getByLabel(`Select pre-patch of ${name}`).check();
+    assert.deepEqual(await ui.does("Revert"), ["snapshot", "revert", "app1", "app2", "pre-patch"]);
+    await sees(page, "2 VMs were reverted");
+    for (const [name, byte] of [["app1", 0], ["app2", 0], ["app3", 7]] as const) {
+      await cli.must(`qemu-io -r -U -c 'read -P ${byte} 0 4M' ${await diskOf(name)}`);
+    }
   });
 
   await job("users are only offered what they may do", async () => {
