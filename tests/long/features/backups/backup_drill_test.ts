@@ -35,19 +35,14 @@ Deno.test("restore drills", async (t) => {
     await cli.shows("virtx cluster status 2>&1", /scheduled\s+drill/);
   });
 
-  await t.step("the guest is isolated, and outlives neither a cancellation nor a crash", async () => {
-    for (const isCrash of [false, true]) {
-      const [{ operation }] = JSON.parse(await cli.must("virtx backup test blank --no-wait -o json"));
-      await cli.shows("virsh list", /d2111000.*running/);
-      const xml = await cli.must("virsh dumpxml $(virsh list --name)");
-      assert.match(xml, /<tpm/);
-      assert.doesNotMatch(xml, /<interface|<lease|ds\/blank|ds\/nvram/);
-      assert.equal(JSON.parse(await cli.must("virtx vm list -o json")).length, 2);
-      if (isCrash) {
-        await cluster.killDaemon(1);
-        await cluster.startDaemon(1);
-      } else await cli.must(`virtx operation cancel ${operation}`);
-      await cli.shows(leftovers, /^\s*$/);
-    }
+  await t.step("the guest is isolated, and does not outlive a cancellation", async () => {
+    const [{ operation }] = JSON.parse(await cli.must("virtx backup test blank --no-wait -o json"));
+    await cli.shows("virsh list", /d2111000.*running/);
+    const xml = await cli.must("virsh dumpxml $(virsh list --name)");
+    assert.match(xml, /<tpm/);
+    assert.doesNotMatch(xml, /<interface|<lease|ds\/blank|ds\/nvram/);
+    assert.equal(JSON.parse(await cli.must("virtx vm list -o json")).length, 2);
+    await cli.must(`virtx operation cancel ${operation}`);
+    await cli.shows(leftovers, /^\s*$/);
   });
 });

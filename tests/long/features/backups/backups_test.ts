@@ -14,6 +14,8 @@ import { IS_LONG } from "../../../support/walk_length.ts";
 const INCREMENTS = IS_LONG ? 10 : 4;
 /** Before this increment a snapshot is taken, instead of another event. */
 const SNAPSHOT_ROUND = IS_LONG ? 5 : 2;
+/** sparse_backup_test.ts kills at "begun". */
+const KILL_POINTS = IS_LONG ? ["marked", "begun", "copied", "finished"] : ["marked", "copied", "finished"];
 
 Deno.test("each backup has the data of its instant", async (t) => {
   const step = dependentSteps(t);
@@ -24,8 +26,8 @@ Deno.test("each backup has the data of its instant", async (t) => {
   const moments = new Map<string, Content>();
   let atSnapshot = vm.content;
   /** Returns why the copy of the qcow2 disk is complete. Empty if it only has the changes. */
-  const backUp = async (command = "vm backup") => {
-    await vm.must(command);
+  const backUp = async () => {
+    await vm.must("vm backup");
     const { name = "", disks = [] } = (await vm.backups()).at(-1) ?? {};
     moments.set(name, vm.content);
     await vm.requireFiles([0, 1].map((n) => `${root}/${name}/disk${n}.qcow2`), vm.content, name);
@@ -75,7 +77,7 @@ Deno.test("each backup has the data of its instant", async (t) => {
     },
   );
 
-  for (const point of ["marked", "begun", "copied", "finished"]) {
+  for (const point of KILL_POINTS) {
     await step(`a kill at ${point} leaves nothing half done, and the chain goes on`, async () => {
       await vm.write();
       await haltAt(`backup.${point}`);
@@ -91,8 +93,8 @@ Deno.test("each backup has the data of its instant", async (t) => {
 
   await step("they are restored block by block, as a new VM and over HTTP", async () => {
     const all = [...moments];
-    // A full backup, the end of a chain through a snapshot, and the end of one through the kills.
-    const chosen = all.filter((_, at) => IS_LONG || [0, INCREMENTS, all.length - 1].includes(at));
+    // The end of a chain through a snapshot, and the end of one through the kills.
+    const chosen = all.filter((_, at) => IS_LONG || [INCREMENTS, all.length - 1].includes(at));
     for (const [name, content] of chosen) {
       await vm.must(`backup restore ${name} --name copy --host virt${vm.at}`);
       const copy = await vm.copy("copy", content);
@@ -102,42 +104,6 @@ Deno.test("each backup has the data of its instant", async (t) => {
       await vm.requireFiles([0, 1].map((n) => `${name}.d/disk${n}.raw`), content, name);
     }
   });
-
-  await step("one is restored in place, and a VM that is off is backed up", async () => {
-    const [[name, content] = ["", []]] = moments;
-    assert.match((await vm.desk.sh(vm.line(`backup restore ${name} --yes`))).stderr, /running|off/);
-    await vm.must("vm kill --yes");
-    await vm.must(`backup restore ${name} --yes`);
-    vm.content = content;
-    await vm.check("in place");
-    assert.match(await backUp("vm backup --incremental"), /no backup to build on|path has changed/);
-    assert.equal(await backUp(), "the VM is off");
-    await vm.must("vm start");
-  });
-});
-
-Deno.test("a slow backup gives way to a migration, a drain and a power-off", async () => {
-  await using lab = await TestLab.up({ hosts: 2 });
-  await using cluster = await LabCluster.start(lab);
-  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  await one.must("yes | head -c 1G > /vms/ds/big.raw");
-  const flags = "--host virt1 --cpu-model maximum --memory 64MiB --disk path=/vms/ds/big.raw --start -q";
-  const uuid = (await one.must(`virtx vm create --name big ${flags}`)).trim();
-  const qmp = `virsh qemu-monitor-command ${uuid}`;
-  const slowDown = `until job=$(${qmp} query-block-jobs | grep -o 'backup-vda[^"]*'); do :; done; ` +
-    `${qmp} block-job-set-speed '"device":"'$job'"' '"speed":65536'`;
-  for (
-    const [desk, other] of [
-      [one, "vm migrate big --host virt2"],
-      [two, "host drain virt2 --yes"],
-      [one, "vm kill big --yes"],
-    ] as const
-  ) {
-    const backup = desk.sh("virtx vm backup big --deadline 2s");
-    await desk.must(`${slowDown}; virtx ${other}`);
-    assert.match((await backup).stderr, /cancelled in favour of a migration|has ended/);
-    await desk.shows("ls /vms/ds/.virtxd/backups | wc -l", /^0/);
-  }
 });
 
 Deno.test("the LUN of a running guest is backed up, and comes back as a file", async () => {

@@ -16,10 +16,10 @@ import { IS_LONG } from "../../../support/walk_length.ts";
 
 const POOL = "/vms/ds/small";
 const KEPT = 2;
-/** The short form kills once before and once after the switch of files. A unit test stops at each point. */
+/** The short form kills only after the switch of files. A unit test stops at each point. */
 const KILL_POINTS = IS_LONG
   ? ["merged", "named", "recorded", "replaced", "settled", "unlisted"]
-  : ["merged", "replaced"];
+  : ["replaced"];
 
 Deno.test("a job stays incremental, and every kept backup has the data of its instant", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });

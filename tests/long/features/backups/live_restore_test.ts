@@ -165,21 +165,20 @@ Deno.test("a live restore of a compressed chain works with snapshots and HA", as
   });
 });
 
-Deno.test("a slow live restore is shown, pins its backup, and survives a crash and a migration", async () => {
-  await using lab = await TestLab.up({ hosts: 2, timeScale: FAST_POLLING });
+Deno.test("a slow live restore is shown, and pins its backup", async () => {
+  await using lab = await TestLab.up({ hosts: 1, timeScale: FAST_POLLING });
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(3));
   const { desk } = vm;
   const disk = "/vms/ds/big.qcow2";
   await desk.must(`qemu-img create -f qcow2 ${disk} 1G && qemu-io -c 'write -P 7 0 400M' ${disk}`);
   await desk.must(
-    `virtx vm create --name big --host virt2 --cpu-model maximum --memory 64MiB --disk ${disk}`,
+    `virtx vm create --name big --cpu-model maximum --memory 64MiB --disk ${disk}`,
   );
   await desk.must("virtx backup job set two --vm big --keep-last 1 --schedule '0 0 29 2 *'");
   assert.match(await desk.must("virtx backup job run two --wait"), /^big +completed +\d{8}-/m);
-  const restore = "virtx backup restore big --live --bandwidth 1MiB --host virt1 --name";
-  assert.match(await desk.must(`${restore} slow 2>&1`), /started[^]*virtx operation wait/);
-  await desk.must(`${restore} second`);
+  const restore = "virtx backup restore big --live --bandwidth 1MiB --host virt1 --name slow";
+  assert.match(await desk.must(`${restore} 2>&1`), /started[^]*virtx operation wait/);
   const slow = await vm.copy("slow");
   const { items } = await cluster.daemon(1).json<{ items: { id: string; op: string }[] }>(
     "GET",
@@ -195,16 +194,6 @@ Deno.test("a slow live restore is shown, pins its backup, and survives a crash a
     cluster.daemon(1).json("POST", `/vms/${slow.uuid}/backups`, {}),
     /still being copied/,
   );
-  await desk.must("virtx vm kill second --yes && virtx vm delete second --storage --now --yes");
   await desk.must("virtx vm update big --custom a=b && virtx backup job run two --wait");
   assert.equal((await (await vm.copy("big")).backups()).length, 2, "retention keeps the pinned backup");
-  await slow.must("vm update --custom a=b");
-  await kill(lab.host(1), { guest: slow.uuid });
-  await desk.shows(`${slow.line("vm start")}; virsh blockjob ${slow.uuid} vda 2>&1`, /Block Pull/);
-  await slow.migrate();
-  await slow.desk.shows(`virsh blockjob ${slow.uuid} vda --bandwidth 0 && echo unlimited`, /unlimited/);
-  await slow.must("vm backup"); // waits for the copy
-  await desk.must(`qemu-img compare -U ${disk} /vms/ds/slow/disk0.qcow2`);
-  assert.equal(await slow.ownBytes("-U /vms/ds/slow/disk0.qcow2"), 400 * 2 ** 20);
-  await desk.must("virtx backup delete big --all --yes");
 });

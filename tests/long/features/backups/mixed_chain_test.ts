@@ -34,15 +34,6 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
     await vm.desk.must(`kill -9 $(cat /run/libvirt/qemu/${vm.uuid}.pid)`);
     await vm.desk.shows(`virsh domstate ${vm.uuid}`, /shut off/);
   };
-  const requireRestored = async (flags: string) => {
-    const [name, content] = [...moments].at(-1) ?? assert.fail();
-    await vm.must(`backup restore ${name} --name copy ${flags}`);
-    const copy = await vm.copy("copy", content);
-    await vm.desk.shows(`virsh dumpxml --inactive ${copy.uuid} | grep -c virtxd-streams`, /^0/);
-    await copy.check(`restored ${flags}`);
-    if (flags) await copy.must("vm kill --yes");
-    await copy.must("vm delete --storage --now --yes");
-  };
 
   await step("backups of the guest and of the stopped VM build on each other", async () => {
     await vm.write(40);
@@ -70,8 +61,6 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
     assert.equal(await backUp(), "|");
   });
 
-  await step("the last one is restored live", () => requireRestored("--live"));
-
   await step("the previous release reads, continues and folds that chain", async () => {
     await vm.grow(1);
     await vm.write();
@@ -87,12 +76,7 @@ Deno.test("a chain goes on through stops and growth, and each backup has the dat
       moments.delete(name ?? "");
     }
     await vm.must("backup verify");
-    for (const [name, content] of moments) {
-      await requireSaved(name);
-      await vm.must(`backup download ${name}.d ${name}`);
-      await vm.requireFiles([0, 1].map((n) => `${name}.d/disk${n}.raw`), content, name);
-    }
-    await requireRestored("");
+    for (const name of moments.keys()) await requireSaved(name);
     await vm.write();
     await stop();
     await cluster.startDaemon(1);

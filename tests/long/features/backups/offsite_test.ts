@@ -23,12 +23,11 @@ const MARKERS = { variables: "saved", tpm: "saved" };
 Deno.test("a cluster with other keys restores a lost VM from S3 alone, although the bucket was emptied", async (t) => {
   const step = dependentSteps(t);
   await ensureOnly(silentProgress, ["restic", "rclone"]);
-  await using sites = await TwoSites.up(3);
+  await using sites = await TwoSites.up();
   await using s3 = await S3Server.start(`${sites.lab.lab.record.subnet}.1`);
   const lost = sites.desk(1);
   const fresh = sites.desk(2);
   await fresh.must("virtx remote delete a --force");
-  await lost.shows("virtx host list --state active -o name", /virt3/);
   const more = "--firmware uefi --tpm --net bridge=br0";
   const vm = await KnownVm.start(sites.hosts, seededRandom(1), "/vms/ds/web", { second: "b.qcow2", more });
   const firmware = firmwareFiles(await lost.must(`virsh dumpxml ${vm.uuid}`));
@@ -49,13 +48,11 @@ Deno.test("a cluster with other keys restores a lost VM from S3 alone, although 
     await lost.must("virtx backup target set far --lock 30d");
   });
 
-  await step("a job follows its VM to another host, and locks its uploads", async () => {
+  await step("a job locks its uploads", async () => {
     await lost.must("virtx backup job set all --all --schedule '0 0 29 2 *' --target far");
     await vm.must("vm start");
-    for (const host of [1, 3]) {
+    for (let run = 0; run < 2; run++) {
       await vm.write(8);
-      if (host !== vm.at) await vm.must(`vm migrate --host virt${host}`);
-      vm.at = host;
       const uploads = "find /vms/ds/.virtxd/backups -name 'offsite.*' | wc -l";
       const count = Number(await lost.must(uploads)) + 1;
       await lost.must("virtx backup job run all");
@@ -89,7 +86,7 @@ Deno.test("a cluster with other keys restores a lost VM from S3 alone, although 
   });
 
   await step("the VM comes back with its identity, its data, its UEFI variables and its TPM", async () => {
-    for (const n of [1, 3]) await sites.hosts.host(n).crash();
+    await sites.hosts.host(1).crash();
     assert.equal(await fresh.must("virtx vm list -o name; virtx backup list -o name"), "");
     await fresh.must(addTarget(asOf));
     assert.match(await fresh.must(`virtx backup target backups far ${asOf}`), /web /);

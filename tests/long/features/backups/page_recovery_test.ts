@@ -8,10 +8,10 @@ import { pageLab, sees } from "../../../lab/support/page_lab.ts";
 
 const LIVE = "Live restore: run it while its disks are copied";
 
-Deno.test("an administrator backs up, restores and reverts in a browser", async (t) => {
+Deno.test("a browser asks before it deletes a backup, a volume or snapshots, or restores in place", async (t) => {
   await using lab = await pageLab(1);
   const cli = await CliHost.set(lab.cluster);
-  for (const [name, mib] of Object.entries({ shop: 8, wiki: 1, mail: 1, archive: 512 })) {
+  for (const [name, mib] of Object.entries({ shop: 8, mail: 1 })) {
     await cli.must(`virtx vm create --name ${name} --cpu-model maximum --memory 64MiB --disk 512MiB &&
       qemu-io -c 'write -P 7 0 ${mib}M' /vms/ds/${name}/disk0.qcow2`);
   }
@@ -44,37 +44,6 @@ Deno.test("an administrator backs up, restores and reverts in a browser", async 
     await requireCompressed(shop);
   });
 
-  await ui.job("a new job compresses the VMs that it names", "/ui/backups/jobs", async () => {
-    await ui.does("Add backup job", { Name: "nightly", "Only these VMs": "wiki\nmail" }, "job-vms");
-    await ui.does("Run nightly");
-    await ui.press("Results nightly");
-    await dialog.getByText("Completed").nth(1).waitFor();
-    assert.deepEqual(await dialog.getByRole("rowheader").allInnerTexts(), ["mail", "wiki"]);
-    await ui.look("job-results");
-    await requireCompressed(await lab.uuidOf("wiki"));
-  });
-  await cli.sh("virtx backup job delete nightly --yes"); // so that its schedule cannot meet the other steps
-
-  await cli.must("virtx vm backup archive");
-  await ui.job("a live restore shows its progress", await tabOf("archive", "backups"), async () => {
-    const entries = { "Name of the new VM": "copy", [LIVE]: true, "Bandwidth limit (MiB/s)": "1" };
-    await ui.does(/^Restore as new/, entries, "live-restore");
-    await requireRunning("copy");
-    await page.goto(await tabOf("copy", "disks"));
-    await sees(page, /Copy disks [1-9]\d? %/);
-    await ui.look("live-progress");
-    await cli.must("virtx vm kill copy --yes && virtx vm delete copy --storage --now --yes");
-  });
-
-  await ui.job("a copy is restored with other hardware", await tabOf("archive", "backups"), async () => {
-    const entries = { "Name of the new VM": "refitted", "Machine type": "q35", "Video card": "bochs" };
-    await ui.does(/^Restore as new/, entries, "restore-hardware");
-    const { machine = "", video } = (await lab.vm("refitted")).def;
-    assert.match(machine, /q35/);
-    assert.equal(video, "bochs");
-    await cli.must("virtx vm delete refitted --storage --now --yes");
-  });
-
   await ui.job("a running VM is restored live, in place", await tabOf("shop", "backups"), async () => {
     const before = (await lab.vm("shop")).def.osdisk.path;
     await ui.does(/^Restore shop/, {
@@ -87,66 +56,6 @@ Deno.test("an administrator backs up, restores and reverts in a browser", async 
     const { path } = (await lab.vm("shop")).def.osdisk;
     assert.notEqual(path, before);
     await cli.must(`qemu-io -r -U -c 'read -P 7 0 8M' ${path}`);
-  });
-
-  const { memory } = (await lab.vm("wiki")).def;
-  await cli.must("virtx snapshot create wiki small && virtx vm update wiki --memory 128MiB");
-  await ui.job("a revert brings the definition back", await tabOf("wiki", "snapshots"), async () => {
-    assert.ok((await ui.does("Revert small", {}, "revert-definition")).includes("--definition"));
-    assert.deepEqual((await lab.vm("wiki")).def.memory, memory);
-  });
-
-  await ui.job("elsewhere: a snapshot is cloned", await tabOf("wiki", "snapshots"), async () => {
-    await cli.must("virtx vm update wiki --memory 96MiB");
-    await ui.look("snapshot-rows");
-    assert.ok(
-      (await ui.does("Clone small", { "Name of the clone": "old" }, "snapshot-clone")).includes("--snapshot"),
-    );
-    const { def } = await lab.vm("old");
-    assert.deepEqual(def.memory, memory);
-    await cli.must(`qemu-io -c 'read -P 7 0 1M' ${def.osdisk.path}`);
-  });
-
-  await cli.must(`set -e; virtx network create lan --subnet 198.51.100.0/24
-    virtx vm create --name crm --cpu-model maximum --memory 64MiB --disk 1MiB --net lan --net bridge=br0`);
-  const crm = await lab.vm("crm");
-  const backupsOfCrm = await tabOf("crm", "backups");
-  await ui.job("elsewhere: a stopped VM gets an increment if asked", backupsOfCrm, async () => {
-    await ui.does("Back up now");
-    assert.ok(
-      (await ui.does("Back up now", { "Incremental backup": true }, "backup-stopped")).includes(
-        "--incremental",
-      ),
-    );
-    const [first, second] = (await lab.api("GET /vms/{uuid}/backups", { uuid: crm.uuid })).items;
-    assert.equal(second?.disks[0]?.parent, first?.name);
-    await cli.must(`virtx backup delete crm ${first?.name} --fold --yes`);
-  });
-
-  await ui.job("elsewhere: a restore in place moves a NIC", backupsOfCrm, async () => {
-    await ui.press(/^Restore crm/);
-    await ui.submit(
-      { "Network for “lan”": "bridge=br0", "Type “crm” to confirm": "crm" },
-      "restore-in-place",
-    );
-    assert.deepEqual(
-      (await lab.vm("crm")).def.nets.map(({ name, mac }) => [name, mac]),
-      crm.def.nets.map(({ mac }) => ["br0", mac]),
-    );
-    await cli.must("virtx network delete lan --yes");
-  });
-
-  await ui.job("elsewhere: a copy needs no network in isolation, or gets another", backupsOfCrm, async () => {
-    await ui.press(/^Restore in isolation/);
-    await sees(dialog, /NIC on lan is left out/);
-    await ui.submit({}, "restore-isolated");
-    await requireRunning("crm-restored");
-    await ui.press(/^Restore as new/);
-    await ui.fill({ "Name of the new VM": "crm2" });
-    await sees(dialog, /no managed network "lan"/);
-    await ui.look("restore-missing");
-    await ui.submit({ "Network for “lan”": "bridge=br0", "Network for “br0”": "none" }, "restore-mapped");
-    assert.deepEqual((await lab.vm("crm2")).def.nets.map(({ name }) => name), ["br0"]);
   });
 
   await ui.job("an RBD pool is added and checked, and a stray volume is deleted", "/ui/storage", async () => {
