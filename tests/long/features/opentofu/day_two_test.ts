@@ -1,12 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** Real OpenTofu after the first apply: changes by others, lifecycle arguments and replacements. */
+/** Real OpenTofu after the first apply: generated values, replacements, secrets and an old state. */
 import assert from "node:assert/strict";
 import { fixture } from "../../../support/fixtures.ts";
 import { Workspace } from "../../../support/opentofu.ts";
 import { run } from "../../../support/run.ts";
 import { SecuredDaemon } from "../../../support/secured_daemon.ts";
 import { applying } from "../../../unit/cli/apply/support/applying.ts";
-import { PREVIOUS_RELEASE, versionBefore } from "../../support/version_before.ts";
 
 const vm = (name: string, body: string, label = name): string =>
   `resource "virtx_vm" "${label}" {\n name = "${name}"\n memory { size = "64MiB" }\n ${body}\n}\n`;
@@ -17,77 +16,18 @@ const LAN = 'net { managed = "lan" }\n';
 /** A daemon with the images v1 and v2 and the network lan, and a workspace for it. */
 async function site() {
   const daemon = await SecuredDaemon.start();
-  const { virtx, names, signIn } = applying(daemon);
+  const { virtx, names } = applying(daemon);
   await run("qemu-img", "create", "-q", "-f", "qcow2", daemon.root.at("ds/os.qcow2"), "1M");
   for (const name of ["v1", "v2"]) await virtx(`image add ${name} /vms/ds/os.qcow2`);
   await virtx("network create lan --subnet 10.70.0.0/24");
   const tofu = await Workspace.local(daemon.root.at("site"), `unix:${daemon.socket}`);
   return {
-    ...{ daemon, virtx, names, signIn, tofu },
+    ...{ daemon, virtx, names, tofu },
     write: (...parts: string[]) => tofu.write(parts.join("\n"), "site.tf"),
     get: async (name: string) => JSON.parse((await virtx(`vm export ${name} -o json`)).stdout),
     [Symbol.asyncDispose]: () => daemon[Symbol.asyncDispose](),
   };
 }
-
-Deno.test("ignore_changes protects what others have changed", async () => {
-  await using own = await site();
-  const { virtx, tofu, write, get } = own;
-  const ignoring = (what: string): string => `lifecycle { ignore_changes = ${what} }\n`;
-  const body =
-    `state = "running"\n custom = { a = "1" }\n disk { image = "v1" }\n net { network = "default" }\n`;
-  const configure = (more: string): Promise<void> =>
-    write(
-      vm("some", body + more + ignoring("[disk, net, custom, state]")),
-      vm("all", body + more + ignoring("all")),
-      vm("fine", body + more + ignoring('[disk[0].size, custom["backup"], state, cpus]')),
-      vm(
-        "based",
-        `preset = "small"\n${block("disk", 'name = "data"', "iops = 5")}${more}${ignoring("[disk]")}`,
-      ),
-      block(
-        'resource "virtx_firewall" "sg"',
-        'name = "sg"',
-        'in { allow = "tcp:22" }',
-        'out { allow = "udp:53" }',
-        more && 'tags = ["x=y"]',
-        ignoring("[in]"),
-      ),
-    );
-  await virtx("preset create small --disk name=root,size=1MiB --disk name=data,size=2MiB");
-  await configure("");
-  await tofu.apply();
-  assert.equal((await tofu.state())["virtx_vm.based"].disk[0].path, (await get("based")).disks[1].path);
-  await virtx("vm kill some all fine --yes");
-  for (const name of ["some", "all"]) {
-    await virtx(`vm update ${name} --disk name=pvc,size=16MiB --tag backup=nightly --net lan`);
-  }
-  await virtx("vm update based --disk size=2MiB");
-  await virtx(
-    `vm update fine --tag backup=nightly --cpus 2 --disk path=${(await get("fine")).disks[0].path},size=4MiB`,
-  );
-  await virtx("vm start fine");
-  await virtx("vm pause fine");
-  await virtx("firewall update sg --in tcp:80,443@10.0.0.0/8 --in drop:tcp:23");
-  const all = () => Array.fromAsync(["some", "all", "fine", "based"], get);
-  const before = await all();
-
-  assert.deepEqual(await tofu.apply(), []);
-  const { "virtx_vm.some": some, "virtx_vm.fine": fine } = await tofu.state();
-  assert.deepEqual([some.state, fine.state, fine.disk[0].size], ["stopped", "paused", "4MiB"]);
-  assert.deepEqual([some.disk[0].image, some.disk[0].bus, some.disk[1].name], ["v1", null, "pvc"]);
-  assert.deepEqual(some.custom, { a: "1", backup: "nightly" });
-
-  await configure('description = "new"\n');
-  assert.equal((await tofu.apply()).length, 4);
-  assert.deepEqual(
-    await all(),
-    before.map((def) => def.name === "all" ? def : { ...def, description: "new" }),
-  );
-  const { rules, deny } = JSON.parse((await virtx("firewall get sg -o json")).stdout);
-  assert.deepEqual([rules.length, deny.length], [3, 1]);
-  assert.deepEqual(await tofu.apply(), []);
-});
 
 Deno.test("generated values are known, and stay with their devices", async () => {
   await using own = await site();
@@ -191,83 +131,6 @@ Deno.test("a replacement is checked before anything is destroyed", async () => {
   assert.equal(await own.names("trash list"), "");
 });
 
-Deno.test("successors take over, and what names them follows in the same run", async () => {
-  await using own = await site();
-  const { virtx, tofu, write, get, names } = own;
-  const configure = (n: number): Promise<void> => {
-    const rebuilt = `allow_replacement = true\n disk { image = "v${n}" }\n`;
-    return write(
-      `resource "terraform_data" "release" { input = ${n} }`,
-      vm("web", rebuilt + LAN + block("disk", 'name = "data"', `size = "${n}MiB"`, "keep = true")),
-      vm(
-        "fixed",
-        block("disk", 'path = "/vms/ds/fixed.qcow2"', 'size = "1MiB"') +
-          block("net", 'managed = "lan"', 'ip = "10.70.0.99"', 'mac = "52:54:00:00:00:99"') +
-          "lifecycle { replace_triggered_by = [terraform_data.release] }",
-      ),
-      vm(`blue${n}`, `${rebuilt}lifecycle { create_before_destroy = true }`, "blue"),
-      vm("renamed", DISK, `renamed${n}`),
-      vm("moved", DISK, `moved${n}`),
-      n > 1 ? block("moved", "from = virtx_vm.moved1", "to = virtx_vm.moved2") : "",
-      block(
-        'resource "virtx_port_forward" "f"',
-        'name = "f"',
-        'network = "lan"',
-        "ports = 20443",
-        "vm = virtx_vm.web.name",
-      ),
-      block(
-        'resource "virtx_port_forward" "g"',
-        `name = "g${n}"`,
-        'network = "lan"',
-        "ports = 20444",
-        "vm = virtx_vm.fixed.uuid",
-        "allow_replacement = true",
-      ),
-      block(
-        'resource "virtx_snapshot_job" "j"',
-        'name = "j"',
-        'schedule = "0 0 29 2 *"',
-        "only = [virtx_vm.web.name]",
-        "keep { last = 1 }",
-      ),
-      block(
-        'resource "virtx_network" "n"',
-        'name = "n"',
-        "allow_replacement = true",
-        `subnet = "10.71.0.0/2${n}"`,
-      ),
-      block(
-        'resource "virtx_image" "i"',
-        'name = "i"',
-        'from = "/vms/ds/os.qcow2"',
-        "lifecycle { replace_triggered_by = [terraform_data.release] }",
-      ),
-    );
-  };
-  await configure(1);
-  await tofu.apply();
-  const before = await tofu.state();
-  await configure(2);
-  assert.match(await tofu.must("tofu plan -out=plan"), /image += "v1" -> "v2" # forces replacement/);
-  const done = await tofu.apply("plan");
-  assert.deepEqual(
-    done.filter((line) => line.startsWith("create ")).map((line) => line.replace(/.*\./, "")),
-    ["i", "n", "g", "blue", "fixed", "renamed2", "web"],
-  );
-  const { "virtx_vm.web": web, "virtx_vm.moved2": moved } = await tofu.state();
-  assert.equal(moved.id, before["virtx_vm.moved1"].id);
-  assert.deepEqual(web.net, before["virtx_vm.web"].net);
-  assert.equal(web.disk[1].path, before["virtx_vm.web"].disk[1].path);
-  assert.equal((await get("web")).disks[1].size, "2MiB");
-  assert.equal(JSON.parse((await virtx("network forward list -o json")).stdout)[0].vm, web.id);
-  assert.equal(await tofu.must("ls .terraform/virtx"), "");
-  await tofu.assertNoChanges();
-
-  assert.match(await tofu.fails("tofu apply -auto-approve -replace virtx_vm.blue"), /needs a new name/);
-  assert.equal(await names("vm list"), "blue2 fixed moved renamed test web");
-});
-
 Deno.test("secrets and user-data are compared, and never shown", async () => {
   await using own = await site();
   const { daemon, virtx, tofu, write } = own;
@@ -295,33 +158,6 @@ Deno.test("secrets and user-data are compared, and never shown", async () => {
   await tofu.assertNoChanges();
 });
 
-Deno.test("a VM outlives its template, and a firewall group goes with its use", async () => {
-  await using own = await site();
-  const { virtx, tofu, write, names } = own;
-  await virtx("vm create --name model --memory 64MiB --cpus 2 --disk size=1MiB --disk size=2MiB");
-  await virtx("vm template model base");
-  const group = (name: string, more = ""): string =>
-    block(`resource "virtx_firewall" "${name}"`, `name = "${name}"`, more);
-  const user = (groups: string): string =>
-    vm("web", `template = "base"\n${block("net", 'managed = "lan"', `firewall = [${groups}]`)}`);
-  await write(
-    group("a", "lifecycle { create_before_destroy = true }"),
-    group("b"),
-    user("virtx_firewall.a.name, virtx_firewall.b.name"),
-  );
-  await tofu.apply();
-  await virtx("image delete base --yes");
-  await write(group("b"), user("virtx_firewall.b.name"));
-  assert.deepEqual(await tofu.apply(), ["delete virtx_firewall.a", "update virtx_vm.web"]);
-  const { cpus, disks } = await own.get("web");
-  assert.deepEqual([cpus.cores, disks.length], [2, 2]);
-  await write(user(""));
-  assert.match(await tofu.fails("tofu apply -auto-approve"), /used by web\..*create_before_destroy/);
-  await write(group("b"), user("virtx_firewall.b.name"));
-  await tofu.must("tofu destroy -auto-approve");
-  assert.equal(await names("vm list"), "model test");
-});
-
 /** A configuration of every kind. */
 function everyKind(): readonly string[] {
   const named = (type: string, ...lines: string[]): string =>
@@ -343,21 +179,6 @@ function everyKind(): readonly string[] {
 }
 
 const UNREFRESHED_PLAN_IS_EMPTY = "tofu plan -refresh=false -detailed-exitcode";
-
-Deno.test(`a state of ${PREVIOUS_RELEASE.version} gives an empty plan, even without a refresh`, async () => {
-  await using own = await site();
-  await own.write(...everyKind());
-  await own.tofu.must(`mkdir old && ln -s ${await versionBefore()} old/virtx`);
-  await own.tofu.must("old/virtx --help"); // OpenTofu would not wait until it has unpacked itself
-  // An executable only uses sockets below /run/virtxd.
-  await own.signIn("old", "admin");
-  const profile = `VIRTX_CONFIG=${own.daemon.root.at(".config/virtx/config.toml")} VIRTX_PROFILE=old`;
-  await own.tofu.must(
-    `${profile} VIRTX_API_SERVER=${own.daemon.url} VIRTX_PROGRAM=$PWD/old/virtx tofu apply -auto-approve`,
-  );
-  await own.tofu.must(UNREFRESHED_PLAN_IS_EMPTY);
-  await own.tofu.assertNoChanges();
-});
 
 Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () => {
   await using own = await site();

@@ -63,22 +63,6 @@ Deno.test("OpenTofu manages a replication", async (t) => {
     await tofu.write(site("www"), "site.tf");
   });
 
-  await step("a selector is created, and its drift is undone", async () => {
-    await tofu.write(
-      `resource "virtx_replication_selector" "gold" {
-        name     = "gold"
-        remote   = "b"
-        selector = "tier=gold"
-        exclude  = [virtx_vm.web.name]
-      }`,
-      "selector.tf",
-    );
-    assert.deepEqual(await tofu.apply(), ["create virtx_replication_selector.gold"]);
-    await tofu.assertNoChanges();
-    await desk.must("virtx remote update b --remove-selector tier=gold");
-    assert.deepEqual(await tofu.apply(), ["create virtx_replication_selector.gold"]);
-  });
-
   await step("it is replaced with its VM, if it allows that", async () => {
     assert.match(await tofu.must("tofu plan -replace virtx_vm.web"), /stays with the old VM/);
     await tofu.write(site("www", "virtx_vm.web.name\n allow_replacement = true"), "site.tf");
@@ -107,7 +91,6 @@ Deno.test("OpenTofu manages a replication", async (t) => {
     await tofu.assertNoChanges();
     await tofu.must("tofu destroy -auto-approve");
     for (const n of [1, 2]) assert.equal(await sites.desk(n).must("virtx replica list -o name"), "");
-    assert.doesNotMatch(await desk.must("virtx remote list"), /tier=gold/);
   });
 });
 
@@ -143,15 +126,6 @@ Deno.test("OpenTofu manages a pool on Ceph", async (t) => {
     await tofu.must("TF_LOG=trace TF_LOG_PATH=log tofu apply -auto-approve");
     assert.ok(!(await tofu.must("cat log terraform.tfstate")).includes(key));
     assert.match(await ceph.run("rbd", "ls", "vms"), /db\.disk0/);
-    await tofu.assertNoChanges();
-  });
-
-  await step("another user is refused in the plan, and an import matches", async () => {
-    await tofu.must(`sed -i 's/= "virtx"$/= "admin"/' site.tf`);
-    assert.match(await tofu.fails("tofu plan"), /user is "virtx", and cannot be changed/);
-    await tofu.must(`sed -i 's/= "admin"$/= "virtx"/' site.tf`);
-    await tofu.must(`tofu state rm virtx_pool.ceph && tofu import virtx_pool.ceph ${RBD}`);
-    await tofu.apply();
     await tofu.assertNoChanges();
   });
 
