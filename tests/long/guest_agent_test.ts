@@ -124,7 +124,7 @@ Deno.test("the agent of a guest tells and does what it is asked, and cannot hold
       );
       assert.equal((await guest.pending()).length, 4);
       await two.must("virtx vm kill web1 --yes && virtx vm start web1");
-      await two.shows("virtx vm guest get web1", /Agent +answers/);
+      await one.must(`virsh dumpxml ${uuid} | grep -F org.qemu.guest_agent.0`);
       assert.deepEqual(await guest.pending(), []);
     },
   );

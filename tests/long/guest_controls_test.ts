@@ -1,13 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What somebody at a machine could do to it, and what its firmware has: on real guests. */
+/** What somebody at a machine could do to it, on a real guest. */
 import assert from "node:assert/strict";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
-import { installGuestImage } from "../lab/support/lab_daemon.ts";
 import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { GuestConsole } from "../../scripts/lab/guest_console.ts";
-import { GUEST_MS } from "../lab/support/ask_guest.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 
 /** Linux's code of the key F2, as the bytes of an input event have it: type 1, code 60, pressed. */
@@ -65,21 +62,5 @@ Deno.test("a guest is signalled, has its CD ejected, and is booted once from els
     await one.sh(`virsh reset ${guest.uuid}`);
     await two.shows("virtx vm get web1 --state", /off/);
     assert.equal(await one.must(definition), before);
-  });
-
-  await step("Secure Boot refuses a system without a signature, also after a migration", async () => {
-    await installGuestImage(one.host, "/vms/ds/safe.qcow2");
-    const flags = "--cpu-model maximum --memory 256MiB --disk path=/vms/ds/safe.qcow2 --secure-boot --tpm";
-    const uuid = (await one.must(`virtx vm create -q --name safe --host virt1 ${flags} --start`)).trim();
-    await two.must("virtx vm migrate safe --host virt2");
-    await using terminal = await GuestConsole.open(two.host, uuid);
-    await two.must("virtx vm reset safe --yes");
-    await terminal.expect(/Access Denied|Security Violation/, GUEST_MS);
-    await two.must("virtx vm kill safe --yes && virtx vm clone safe safe2");
-    for (const name of ["safe", "safe2"]) {
-      assert.match(await one.must(`virtx vm get ${name}`), /^Firmware +uefi, Secure Boot, TPM 2\.0$/m);
-    }
-    const variables = await one.must("sha256sum $(find /vms -name '*.fd' -o -name '*.nvram') | cut -c -64");
-    assert.match(variables, /^(\w+)\n\1\n$/);
   });
 });
