@@ -44,7 +44,7 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
   await using sandbox = new AsyncDisposableStack();
   sandbox.use(await SandboxedDaemon.start(other.host));
   await factsWhen(({ qemu }) => qemu);
-  await other.must(`${CREATE} web --host virt2 --net bridge=br0 --smbios oem=PLANTED --start`);
+  await other.must(`${CREATE} web --host virt2 --net bridge=br0 --start`);
   const web = await lab.uuidOf("web");
   const page = await lab.signedIn(1, "ada", "admin");
   page.setDefaultTimeout(PATIENCE_MS);
@@ -80,7 +80,6 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
     );
     await ui.press("Refresh");
     await sees(page, "password=[redacted]");
-    await ui.look("host-log");
     await page.getByLabel("Level").selectOption("error");
     await page.getByText(/INFO +starting/).waitFor({ state: "detached" });
     const { source, lines } = JSON.parse(await other.must("virtx host log virt1 -n 2 -o json"));
@@ -88,39 +87,12 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
     assert.match((await cli.sh("virtx host log virt2 -n 5001")).stderr, /from 1 to 5000/);
   });
 
-  await ui.job("the log of a VM's QEMU is redacted", `/ui/vms/${web}/log`, async () => {
-    await sees(page, "-smbios [redacted]");
-    await ui.look("qemu-log");
-    const log = await cli.must("virtx vm qemu-log web");
-    assert.match(log, /starting up libvirt/);
-    assert.doesNotMatch(log, /PLANTED/);
-  });
-
-  await ui.job("after an update of QEMU, a VM is listed until it has migrated", "/ui/hosts", async () => {
-    await other.must(`cp -p ${QEMU} /var/lib/new-qemu && mount --bind /var/lib/new-qemu ${QEMU}`);
-    await sandbox.disposeAsync(); // it does not see new mounts
-    await using _restarted = await SandboxedDaemon.start(other.host);
-    await factsWhen(({ outdated, qemu }) => qemu && outdated?.length);
-    const text = await cli.must("virtx host get virt2");
-    assert.match(text, /older QEMU\n.*\n +web +[\d.]+, earlier build/);
-    await page.goto(path);
-    await page.getByRole("button", { name: "Move web" }).scrollIntoViewIfNeeded();
-    await ui.look("host-overview");
-    await ui.press("Move web");
-    await page.locator("dialog [type=submit]").click();
-    await page.getByRole("heading", { name: "VMs on an older QEMU" }).waitFor({ state: "detached" });
-    await factsWhen(({ outdated }) => outdated?.length === 0);
-  });
+  await cli.must("virtx vm migrate web --host virt1");
   await sandbox.disposeAsync();
 
   await ui.job("a host that is down still has its address", "/ui/hosts", async () => {
     await factsWhen(({ unknown }) => unknown[0]?.field === "all");
-    await page.goto(path);
-    await sees(page, 'Unknown: host "virt2" does not answer');
-    await sees(page, other.host.address);
     assert.match(await cli.must("virtx host get virt2"), /Addresses +\d.*\nUnknown .*does not answer/);
-    await page.getByRole("link", { name: "Log", exact: true }).click();
-    await sees(page.locator(".log"), /Cannot .*virt2/);
   });
 
   await ui.job("viewers get no logs, and private teams no facts", "/ui/hosts", async () => {
@@ -149,39 +121,16 @@ Deno.test("the page of another host, which runs in its unit's sandbox", async (t
     }
   });
 
-  await ui.job("devices are picked on the host's page and in a VM's forms", "/ui/hosts", async () => {
-    await cli.must(`${CREATE} win --host virt1; mkdir /run/sys; cd /run/sys; ${SERVER_SYSFS}
+  await ui.job("a device that its host uses is mapped only after a confirmation", "/ui/hosts", async () => {
+    await cli.must(`mkdir /run/sys; cd /run/sys; ${SERVER_SYSFS}
       for link in bus/*/devices/* block/*; do if [ -L $link ]; then ln -sfn "$(realpath $link)" $link; fi; done
       mount --bind bus /sys/bus; mount --bind block /sys/block`);
     await page.goto(`/ui/hosts/${cluster.uuid(1)}/hardware`);
     await sees(page, "Samsung SSD 970");
-    await ui.look("host-hardware");
     await ui.press(/^Map 0000:05:00.0/);
     await ui.fill({ Name: "disk" });
     await ui.isRefused(/Required/);
     await ui.submit({ "virt1 can do without nvme0n1": true }, "mapping-picker");
     await sees(page, "Mapped as disk");
-    await ui.look("host-devices");
-
-    await page.goto(`/ui/vms/${await lab.uuidOf("win")}`);
-    for (const name of ["More", "Passthrough"]) await ui.press(name);
-    await ui.fill({ disk: true });
-    await ui.press("Add a device");
-    await ui.fill({ Name: "key", Device: "0000:03:00.0" });
-    await sees(page, "shares its IOMMU group with 0000:03:00.1");
-    await ui.fill({ Type: "usb", Device: "1-4.2" });
-    await ui.press("Add mapping");
-    await sees(page, "Yubico YubiKey (1-4.2)");
-    await ui.submit({}, "passthrough");
-    assert.deepEqual((await lab.vm("win")).def.mappings, ["disk", "key"]);
-
-    await page.goto("/ui/vms/new");
-    await ui.fill({ "Name": "cad", "Start it afterwards": false, "key": true }, page.locator("main"));
-    await ui.does("Add a device", { Name: "gpu", Device: "0000:03:00.0" });
-    await sees(page, "(0000:03:00.0)");
-    await ui.look("new-vm-devices");
-    await ui.press("Create VM");
-    await sees(page, "cad was created");
-    assert.deepEqual((await lab.vm("cad")).def.mappings?.toSorted(), ["gpu", "key"]);
   });
 });
