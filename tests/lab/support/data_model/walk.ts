@@ -62,6 +62,19 @@ export const REPLICATION_ACTIONS = [
   ...REMOTE_ACTIONS.map((name) => REMOTE + name),
 ] as readonly ActionName[];
 
+/** What makes a rarely possible action possible. A walk that waits for the action prefers these. */
+const PREPARED_BY: Partial<Record<ActionName, readonly ActionName[]>> = {
+  createForBlue: ["deleteLasting"],
+  createForRed: ["deleteLasting"],
+  restoreDeleted: ["backup", "deleteForGood"],
+  restoreOneDisk: ["addDisk", "backup"],
+  revert: ["snapshot"],
+  undeleteUnderAnotherName: ["delete"],
+  useStaleName: ["backup", "rename", "deleteForGood"],
+};
+/** The other steps stay random, in case the preparations alone lead nowhere. */
+const PREPARING_SHARE = 0.7;
+
 const PROGRESS_STEPS = 50;
 const REPORTED_COMMANDS = 40;
 const REPORTED_LOG_LENGTH = 2_000;
@@ -112,7 +125,7 @@ export async function walk(options: WalkOptions): Promise<WalkResult> {
   try {
     const goesOn = (step: number) => step <= steps || step <= stepsMax && [...counts.values()].includes(0);
     for (let step = 1; goesOn(step); step++) {
-      const name = opening[step - 1] ?? nextAction(world, counts);
+      const name = opening[step - 1] ?? nextAction(world, counts, step > steps);
       position = `step ${step}, ${name}`;
       if (step > opening.length) counts.set(name, (counts.get(name) ?? 0) + 1);
       await world.pick(choicesOf(world, name))();
@@ -151,12 +164,18 @@ function choicesOf(world: World, name: ActionName): readonly (() => Promise<void
   return ACTIONS[name.replace(REMOTE, "") as keyof typeof ACTIONS].choices(siteOf(world, name));
 }
 
-/** Favours what was done least, so that an action which is rarely possible gets its turn. */
-function nextAction(world: World, counts: ReadonlyMap<ActionName, number>): ActionName {
+/**
+ * Favours what was done least, so that an action which is rarely possible gets its turn.
+ * @param isWaiting whether the walk only goes on for the actions that have had no turn
+ */
+function nextAction(world: World, counts: ReadonlyMap<ActionName, number>, isWaiting: boolean): ActionName {
   const possible = [...counts].filter(([name]) => choicesOf(world, name).length > 0);
   const [first, ...others] = [world.pick(possible), world.pick(possible), world.pick(possible)];
   const untried = possible.filter(([, count]) => count === 0);
   if (untried.length > 0) return world.pick(untried)[0];
+  const preparations = [...counts].flatMap(([name, count]) => count === 0 ? PREPARED_BY[name] ?? [] : []);
+  const preparing = possible.filter(([name]) => preparations.includes(name));
+  if (isWaiting && preparing.length > 0 && world.chance(PREPARING_SHARE)) return world.pick(preparing)[0];
   return others.reduce((rarest, other) => other[1] < rarest[1] ? other : rarest, first)[0];
 }
 
