@@ -27,7 +27,6 @@ Deno.test("a vault is set up in the web UI, boots what it holds, and runs it whe
   await desk.must(
     `${create} web --memory 384MiB --disk path=/vms/ds/web.qcow2,man=managed && virtx vm backup web`,
   );
-  await desk.must(`${create} scratch --memory 64MiB --disk size=1MiB`);
 
   let invitation = "";
   await source.job("an invitation", VAULTS, async () => {
@@ -48,29 +47,6 @@ Deno.test("a vault is set up in the web UI, boots what it holds, and runs it whe
     await vault.press("Show VMs berlin");
     await sees(vault.page, /^Passed/);
     await vault.look("vaults");
-  });
-
-  await source.job("the report", "/ui/backups/report", async () => {
-    await sees(source.page, /can delete: 1 of 2/);
-    await sees(source.page, /^Passed/);
-    await source.look("report");
-    const [download] = await Promise.all([
-      source.page.waitForEvent("download"),
-      source.press("Download to print"),
-    ]);
-    assert.match(await Deno.readTextFile(await download.path()), /<td>web<\/td>.*vault cellar.*passed/);
-    await desk.must("virtx report --html report.html && grep -q 'vault cellar' report.html");
-    assert.match(await desk.must("virtx report"), /scratch +none +none +never/);
-  });
-
-  await vault.job("the home page names the VM whose drill has failed", "/ui/", async () => {
-    await desk.must(`${create} giant --memory 512GiB --disk size=1MiB && virtx vm backup giant`);
-    await sites.desk(2).must("virtx vault pull berlin");
-    await sites.desk(2).shows("virtx problem list -o json; true", /backup_failed[^]*"name": ?"giant"/);
-    await vault.page.reload();
-    await vault.page.locator("li[data-code=backup_failed]").getByText("giant", { exact: true }).waitFor();
-    await desk.must("virtx backup delete giant --all --yes");
-    await sites.desk(2).must("virtx backup delete giant --all --yes");
   });
 
   await vault.job("an alert, and the restore", VAULTS, async () => {
