@@ -5,8 +5,8 @@ import { REPLICATION_ACTIONS, walk } from "../../../lab/support/data_model/walk.
 import { SEED } from "../../../support/drawn_seed.ts";
 import { IS_LONG, walkLength } from "../../../support/walk_length.ts";
 
-const STEPS = walkLength("VIRTX_TEST_STEPS", { short: 12, long: 1_000 });
-/** The short form takes a sample of these, and leaves the other local actions to the walk on one site. */
+const STEPS = walkLength("VIRTX_TEST_STEPS", { short: 30, long: 1_000 });
+/** The short form leaves the other local actions to the walk on one site. */
 const SHORT_ACTIONS = ["create", "start", "snapshot", "backup", ...REPLICATION_ACTIONS] as const;
 
 Deno.test("replicas follow all that happens to their VMs, and bring them back whole", async () => {
@@ -15,9 +15,8 @@ Deno.test("replicas follow all that happens to their VMs, and bring them back wh
     steps: STEPS,
     killRate: 0.3,
     hasRemote: true,
-    ...!IS_LONG && { actions: SHORT_ACTIONS, stepsMax: STEPS },
+    ...!IS_LONG && { actions: SHORT_ACTIONS },
   });
-  if (!IS_LONG) return;
   const turns =
     (["replicate", "sync", "cutTransfer", "switchOver", "promoteAndFailBack", "remote switchOver"] as const)
       .map((name) => counts.get(name));
