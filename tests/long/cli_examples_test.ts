@@ -7,6 +7,7 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { CATALOGUE } from "../support/cli_catalogue.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 /**
  * What has to be so before an example of a command is run: lines that may fail where it is so already; BOOT
@@ -58,11 +59,6 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "trash restore": ["virtx vm kill -y web2", "virtx vm delete -y -s web2"],
   "trash empty": ["virtx vm delete -y -s web2"],
   "operation wait": ["virtx vm kill -y web1"],
-  "operation cancel": [
-    "BOOT db1",
-    "virtx vm migrate db1 --host virt1",
-    "virtx vm migrate db1 --host virt2 --bandwidth 2MiB --no-wait",
-  ],
 };
 
 /**
@@ -81,6 +77,8 @@ const ENDINGS: Readonly<Record<string, string>> = {
  */
 const ELSEWHERE: ReadonlySet<string> = new Set([
   "vm console",
+  "operation cancel", // cli_documents_test.ts
+  "cluster test", // features/cluster_test/
   ...["import login", "import logout", "import plan", "import run", "import undo"], // features/imports/
   "vm screen", // this and the next one: tests/lab/screen_test.ts
   "vm screenshot",
@@ -190,6 +188,14 @@ const ELSEWHERE: ReadonlySet<string> = new Set([
   "storage iscsi logout",
 ]);
 
+/** Commands that change nothing that a later example needs. The short form runs a sample of them. */
+const INDEPENDENT = new RegExp(
+  "^(?!trash )(.* )?(list|get|status|history|top|log|qemu-log|inventory|ip|disks|export|diagnose|explain|" +
+    "files|kept|uncovered|vms|overview|dependents|tail|cpu|verify|show|schema|plan|audit|whoami|quota|simulate|" +
+    "completion|version|licences|man|help|support-bundle|search|report|dump)$",
+);
+const INDEPENDENT_SAMPLE = 15;
+
 /**
  * Commands that only tell something, and fail while a host does not answer in time, or if their own time is
  * over before they have begun.
@@ -210,13 +216,13 @@ async function patiently(path: string, run: () => Promise<CommandOutput>): Promi
   return await run();
 }
 
-Deno.test("every example works as it stands, from top to bottom", async (t) => {
+Deno.test("the examples work as they stand, from top to bottom", async (t) => {
   await using lab = await TestLab.up({ hosts: 2 });
   await using cluster = await LabCluster.start(lab);
   const desk = await CliHost.set(cluster);
   const guests: Record<string, string> = {
     web1: await desk.createGuest("web1", installButtonGuest),
-    db1: await desk.createGuest("db1"), // with so much memory in use that it takes long to migrate
+    db1: await desk.createGuest("db1", installButtonGuest),
   };
 
   const useLogin = await desk.logIn();
@@ -237,9 +243,11 @@ Deno.test("every example works as it stands, from top to bottom", async (t) => {
     }
   };
 
+  const paths = CATALOGUE.all.map(({ path }) => path.join(" ")).filter((path) => !ELSEWHERE.has(path));
+  const drawn = sampleOf(paths.filter((path) => INDEPENDENT.test(path)), INDEPENDENT_SAMPLE);
   for (const command of CATALOGUE.all) {
     const path = command.path.join(" ");
-    if (ELSEWHERE.has(path)) continue;
+    if (ELSEWHERE.has(path) || INDEPENDENT.test(path) && !drawn.includes(path)) continue;
     if (path === "man" && (await desk.sh("command -v man")).code !== 0) continue;
     await t.step(path, async () => {
       await run(command);
