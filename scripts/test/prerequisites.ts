@@ -39,7 +39,7 @@ export function packagesFor(files: readonly string[], dependencies: Dependencies
     // A browser test uses these nodes, and has no network to install their server.
     ...loaded.has("tests/long/features/imports/proxmox_nodes.ts") ? ["openssh-server", "zstd"] : [],
     ...has(/^tests\/platforms\/(release|repositories)_test/) ? debianPackagesOf(RELEASE_TOOLS) : [],
-    ...has(/\/(page_protection|page_overdue_buttons|soak)_test/) ? ["rclone"] : [],
+    ...has(/\/(page_overdue_buttons|soak)_test/) ? ["rclone"] : [],
   ];
 }
 
