@@ -1,16 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Migration that takes disks along from a pool that each host has for itself. */
 import assert from "node:assert/strict";
-import { createHash } from "node:crypto";
 import { ageRecords } from "../lab/support/age_records.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { BLOCK_BYTES, type Content, KnownVm } from "../lab/support/known_vm.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { secureLab } from "../lab/support/secured_hosts.ts";
-import { ServingGuest } from "../lab/support/serving_guest.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { HALTABLE, haltAt } from "../lab/support/victim.ts";
-import { Writer } from "../lab/support/writer.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { run } from "../support/run.ts";
@@ -38,16 +35,27 @@ class Drives implements AsyncDisposable {
   }
 }
 
-Deno.test("a guest that writes takes its local disk along, encrypted", async () => {
-  await using drives = new Drives();
-  await using lab = await TestLab.up({ hosts: 2 });
-  await secureLab(lab);
-  for (const n of [1, 2]) await drives.mount(lab, n);
-  await using cluster = await LabCluster.start(lab);
-  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  await using guest = await ServingGuest.start(one, `--disk ${POOL}/web1/data.qcow2,size=10GiB`);
-  await guest.run("yes | dd of=/dev/vdb bs=1M count=24 seek=100 iflag=fullblock conv=fsync");
-  const writer = await Writer.start(guest, "/dev/vdb");
+/** Kills the source's daemon when the target has made its files, which must then go away. */
+async function killWhenPrepared(cluster: LabCluster, vm: KnownVm): Promise<void> {
+  const source = vm.at;
+  await haltAt(vm.desk.host, "migrate.prepared");
+  await vm.desk.shows(`${vm.line("vm migrate --copy-disks")} --dry-run && echo fits`, /^fits$/m);
+  await vm.must("vm migrate --copy-disks --no-wait");
+  await cluster.daemon(source).says("halted at a fault point");
+  await cluster.killDaemon(source);
+  await haltAt(vm.desk.host, "");
+  await cluster.startDaemon(source, HALTABLE);
+  await vm.desk.shows("ls /vms/xml/*/.migrations/*.json", NONE);
+  assert.equal(await cluster.host(3 - source).exec(["sh", "-c", FILES]), "");
+  await vm.check("where it was");
+}
+
+async function abortAndMigrate(one: CliHost, two: CliHost): Promise<void> {
+  const path = `${POOL}/web1/data.qcow2`;
+  await one.must(
+    `virtx vm create --name web1 --host virt1 --cpu-model maximum --memory 64MiB --disk ${path},size=10GiB`,
+  );
+  await one.must(`qemu-io -c 'write -P 7 100M 24M' ${path} && virtx vm start web1`);
   assert.match((await one.sh("virtx vm migrate web1")).stderr, /virtx vm migrate --copy-disks/);
 
   await one.must("virtx vm migrate web1 --copy-disks --bandwidth 1MiB --no-wait");
@@ -56,29 +64,34 @@ Deno.test("a guest that writes takes its local disk along, encrypted", async () 
   await two.shows(FILES, NONE);
 
   await one.must("virtx vm migrate web1 --copy-disks");
-  await guest.follow(two.host);
-  await writer.stopAndCheck();
-  assert.equal(
-    await guest.run("dd if=/dev/vdb bs=1M count=24 skip=100 2>/dev/null | md5sum | cut -c1-32"),
-    createHash("md5").update("y\n".repeat(12 << 20)).digest("hex"),
-  );
+  await two.must(`virtx vm kill web1 --yes && qemu-io -r -c 'read -P 7 100M 24M' ${path}`);
   assert.deepEqual([await one.must(FILES), await two.must(FILES)], ["", "data.qcow2\n"]);
   const [seen, unseen] = await Promise.all(
     [one, two].map(async (desk) => JSON.parse(await desk.must("virtx trash list -o json"))[0]),
   );
-  assert.deepEqual(seen.files, [{ path: `${POOL}/web1/data.qcow2`, state: "kept" }]);
+  assert.deepEqual(seen.files, [{ path, state: "kept" }]);
   assert.deepEqual([unseen.files, unseen.size], [[{ ...seen.files[0], unseen: true }], seen.size]);
   assert.match((await two.sh("virtx trash empty --all --yes")).stderr, /is in a local pool of host/);
   await one.must("virtx trash empty --all --yes");
   assert.equal(await one.must(`find ${POOL} -type f -size +1M`), "");
-  assert.ok(Number.parseInt(await two.must(`du -m ${POOL}/web1/data.qcow2`)) < 64, "the copy is thin");
-});
+  assert.ok(Number.parseInt(await two.must(`du -m ${path}`)) < 64, "the copy is thin");
+  await two.must("virtx vm delete web1 --storage --now --yes");
+}
 
-Deno.test("local disks migrate with their snapshots: memory, branches and a retained disk", async () => {
+// tests/lab/writing_guest_test.ts has a guest that writes during the copy.
+Deno.test("local disks migrate, encrypted, with their snapshots", async (t) => {
+  const step = dependentSteps(t);
   await using drives = new Drives();
   await using lab = await TestLab.up({ hosts: 2 });
+  await secureLab(lab);
   for (const n of [1, 2]) await drives.mount(lab, n);
-  await using cluster = await LabCluster.start(lab);
+  await using cluster = await LabCluster.start(lab, HALTABLE);
+  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
+  await step(
+    "an abort leaves nothing, and a migration the old file in the trash",
+    () => abortAndMigrate(one, two),
+  );
+
   const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`);
   const moments = new Map<string, Content>();
   const take = async (name: string, flags: string = ""): Promise<void> => {
@@ -113,60 +126,36 @@ Deno.test("local disks migrate with their snapshots: memory, branches and a reta
   await revert("a");
   await vm.grow(0);
 
-  await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "migrate.prepared" } });
-  await vm.desk.shows(`${vm.line("vm migrate --copy-disks")} --dry-run && echo fits`, /^fits$/m);
-  await vm.must("vm migrate --copy-disks --no-wait");
-  await cluster.daemon(1).says("halted at a fault point");
-  await cluster.killDaemon(1);
-  await cluster.startDaemon(1);
-  await vm.desk.shows("ls /vms/xml/*/.migrations/*.json", NONE);
-  assert.equal(await lab.host(2).exec(["sh", "-c", FILES]), "");
+  await step(
+    "a kill leaves the guest on its host, and nothing on the target",
+    () => killWhenPrepared(cluster, vm),
+  );
 
-  await migrate();
-  await vm.must("vm backup --pool /vms");
-  await vm.must("backup restore --restart --yes");
-  await vm.snapshots();
-  await migrate();
-  assert.match(await revert("a"), /resumed from its memory/);
-  for (const name of ["first", "branch"]) await revert(name);
-  await vm.flatten();
-});
-
-Deno.test("a VM that is off takes its local disks along, and so does a drain", async (t) => {
-  const step = dependentSteps(t);
-  await using drives = new Drives();
-  await using lab = await TestLab.up({ hosts: 2 });
-  for (const n of [1, 2]) await drives.mount(lab, n);
-  await using cluster = await LabCluster.start(lab);
-  const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  const vm = await KnownVm.start(cluster, seededRandom(1), `${POOL}/known`, {
-    more: "--firmware uefi --tpm",
+  await step("memory, branches and a retained disk go along", async () => {
+    await migrate();
+    await vm.must("vm backup --pool /vms");
+    await vm.must("backup restore --restart --yes");
+    await vm.snapshots();
+    await migrate();
+    assert.match(await revert("a"), /resumed from its memory/);
+    for (const name of ["first", "branch"]) await revert(name);
+    await vm.flatten();
   });
-  await vm.write(20);
-  const first = vm.content;
-  await vm.must("snapshot create first");
-  await vm.write(20);
-  await vm.must("vm kill --yes");
-  await one.must(
-    `virtx vm create --name sparse --host virt1 --memory 64MiB --disk ${POOL}/sparse.raw,size=1MiB`,
-  );
-  await one.must(
-    `truncate -s 1T ${POOL}/sparse.raw; qemu-io -f raw -c 'write -P 7 500G 64k' ${POOL}/sparse.raw`,
-  );
 
-  await step("a kill leaves it on its host, and nothing on the target", async () => {
-    await cluster.startDaemon(1, { env: { VIRTX_TEST_STOP_AT: "migrate.prepared" } });
-    await one.shows("virtx vm migrate known --copy-disks --dry-run && echo fits", /^fits$/m);
-    await vm.must("vm migrate --copy-disks --no-wait");
-    await cluster.daemon(1).says("halted at a fault point");
-    await cluster.killDaemon(1);
-    await cluster.startDaemon(1);
-    await one.shows("ls /vms/xml/*/.migrations/*.json", NONE);
-    assert.equal(await two.must(FILES), "");
-    await vm.check("where it was");
+  await step("a kill leaves a VM that is off on its host too", async () => {
+    await take("last");
+    await vm.write(20);
+    await vm.must("vm kill --yes");
+    await killWhenPrepared(cluster, vm);
   });
 
   await step("it arrives with its snapshot, and holes stay holes", async () => {
+    await one.must(
+      `virtx vm create --name sparse --host virt1 --memory 64MiB --disk ${POOL}/sparse.raw,size=1MiB`,
+    );
+    await one.must(
+      `truncate -s 1T ${POOL}/sparse.raw; qemu-io -f raw -c 'write -P 7 500G 64k' ${POOL}/sparse.raw`,
+    );
     const files = await one.must(FILES);
     await one.must("virtx vm migrate known sparse --copy-disks");
     vm.at = 2;
@@ -175,8 +164,7 @@ Deno.test("a VM that is off takes its local disks along, and so does a drain", a
     assert.equal(await two.must(FILES), files);
     assert.equal(await two.must(`stat -c %s ${POOL}/sparse.raw`), `${2 ** 40}\n`);
     await two.must(`qemu-io -f raw -c 'read -P 7 500G 64k' -c 'read -P 0 0 1M' ${POOL}/sparse.raw`);
-    await vm.must("snapshot revert first --yes");
-    vm.content = first;
+    await revert("last");
     await vm.must("vm start");
     await vm.write();
   });
@@ -253,7 +241,7 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
   });
 
   const points = [
-    ...["begun", "prepared", "ended", "resumed", "handed"].map((at) => ["source", `migrate.${at}`]),
+    ...["begun", "ended", "resumed", "handed"].map((at) => ["source", `migrate.${at}`]),
     ["source", "trash.renamed"],
     ...["reserved", "linked", "committed"].map((at) => ["target", `arriving.${at}`]),
   ];
