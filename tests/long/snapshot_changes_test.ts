@@ -201,7 +201,7 @@ Deno.test("a live move of a disk, or the undo of a restore, loses no data", asyn
 /** A command, whether the VM runs, and the fault points before and after which it holds. */
 type Kill = readonly [command: string, runs: boolean, undone: string, finished: string];
 
-/** disk_moves_test.ts and the unit tests of copies and machine state cut these off on disks without snapshots. */
+/** disk_moves_test.ts and unit tests cut these off on disks without snapshots. */
 const REPLACEMENTS: readonly Kill[] = [
   ["vm move-disk b.raw DIR/new/b.qcow2", true, "update.mirroring", "update.switched"],
   ["vm move-disk b.raw DIR/new/b.qcow2", false, "update.provisioned", "update.defined"],

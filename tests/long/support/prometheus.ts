@@ -2,7 +2,6 @@
 import { must } from "../../../scripts/command.ts";
 import { downloadPackages } from "../../../scripts/packages.ts";
 import { ROOT } from "../../../scripts/paths.ts";
-import { TempDir } from "../../support/temp_dir.ts";
 
 /** The files that virtxd has for Prometheus and Grafana. */
 export const ALERTS = `${ROOT}/lib/diagnostics/alerts.yml`,
@@ -18,14 +17,4 @@ export async function unpackPrometheus(directory: string): Promise<string> {
     await must(["dpkg-deb", "--extract", file, directory]);
   }
   return `${directory}/usr/bin`;
-}
-
-/** The path of promtool, which is kept for the next time. */
-export async function promtool(): Promise<string> {
-  const path = `${ROOT}/.lab/cache/promtool`;
-  if (await Deno.stat(path).then(() => true, () => false)) return path;
-  await using dir = await TempDir.create();
-  await must(["install", "-D", `${await unpackPrometheus(dir.path)}/promtool`, `${path}.new`]);
-  await Deno.rename(`${path}.new`, path);
-  return path;
 }

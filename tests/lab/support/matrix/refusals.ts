@@ -93,9 +93,9 @@ ${rows.join("\n")}
 
 After each job, the tests compare every byte of the disks, and a marker in the UEFI variables and the TPM.
 
-- **With every change,** CI runs each job on one VM that is linked and has UEFI, a TPM, snapshots, HA and a
-  replica. The VM runs, except for the jobs that need it stopped.
-- **The long tests** have each job for each kind, running and stopped. For LVM they leave out the switchover.
+- **Before each release,** each job runs on one VM that is linked and has UEFI, a TPM, snapshots, HA and a
+  replica. The VM runs, except for the jobs that need it stopped. Raw and adopted disks get a sample of jobs.
+- **The long form of the tests** has each job for each kind, running and stopped, but no switchover for LVM.
 - **No complete run is on record for RBD or LVM.** For these two kinds, the table states what the tests expect.
 `;
 }
