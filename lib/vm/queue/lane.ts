@@ -136,8 +136,10 @@ export class Lane {
       return this.reject(entry, VirtxError.wrap(closed, entry.cannot));
     }
     const { signal } = entry.request;
-    if (signal?.aborted && (lasting || blockedBy.kind === "merge" || blockedBy.kind === "sparsify")) {
-      if (!entry.parent) return this.reject(entry, VirtxError.wrap(signal.reason, entry.cannot));
+    // Work that only goes first has no lock to give up, and may itself wait for this entry's caller to end.
+    const isShortWait = lock && !lasting && blockedBy.kind !== "merge" && blockedBy.kind !== "sparsify";
+    if (signal?.aborted && !isShortWait && !entry.parent) {
+      return this.reject(entry, VirtxError.wrap(signal.reason, entry.cannot));
     }
     entry.hasWaitedLong ||= lasting !== undefined;
     if (entry.blockedBy !== blockedBy) {

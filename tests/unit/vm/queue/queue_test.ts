@@ -265,6 +265,18 @@ Deno.test("work of a cancelled operation may still undo something, but does not 
   assert.deepEqual([undo.state, snapshot.error?.code], ["running", "cancelled"]);
 });
 
+Deno.test("a cycle that a switchover has interrupted does not wait for the place that this keeps", async () => {
+  for (const isLocked of [false, true]) {
+    const scene = new Scene();
+    using _place = scene.queue.reserve(VM, { kind: "capture", origin: "user" }, { keep: true });
+    const holder = isLocked ? await scene.send("change", "user") : undefined;
+    const signal = AbortSignal.abort(new VirtxError("cancelled", "it was interrupted"));
+    const capture = await scene.send("capture", "schedule", { signal });
+    await holder?.end();
+    assert.equal(capture.error?.code, "cancelled");
+  }
+});
+
 Deno.test("a merge that waits for a reader holds up no backup", async () => {
   const scene = new Scene();
   using _reader = scene.queue.hold(VM, { kind: "reader", origin: "user", snapshot: "a" });
