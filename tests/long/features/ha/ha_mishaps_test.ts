@@ -31,12 +31,18 @@ Deno.test("a VM is neither lost nor started twice, whatever happens around the d
 
   for (const end of ["source", "target"]) {
     await mishap(`the ${end} of a live migration loses its power`, async (home, other) => {
-      await virtx(ha, home, `virtx vm migrate db1 --host virt${other} --bandwidth 1MiB --no-wait`);
-      const isUnderWay = async () => (await ha.runsOn(uuid)).length === 2 || undefined;
-      await until("the migration to begin", isUnderWay, HA_PATIENCE_MS);
+      // The guest has so little memory that it would arrive within a second, even at the lowest bandwidth.
+      const stall = "INPUT -p tcp --dport 49152 -m quota ! --quota 65536 -j DROP";
+      await virtx(ha, other, `iptables --wait --insert ${stall}`);
+      await virtx(ha, home, `virtx vm migrate db1 --host virt${other} --no-wait`);
+      const isStalled = async () =>
+        /^ *[1-9].* DROP .*dpt:49152/m.test(await virtx(ha, other, "iptables --wait -nvxL INPUT")) ||
+        undefined;
+      await until("the migration to stall", isStalled, HA_PATIENCE_MS);
+      assert.deepEqual(await ha.runsOn(uuid), [1, 2]);
       if (end === "source") {
         await ha.host(home).crash();
-        // On a busy machine the guest may have arrived just before. It then goes on without a restart.
+        await virtx(ha, other, `iptables --wait --delete ${stall}`);
         return await untilShown(cluster, other, uuid, { state: "running", host: cluster.uuid(other) });
       }
       await ha.host(other).crash();
