@@ -8,7 +8,7 @@ const RUNNING = "/run/libvirt/qemu";
 
 /** What changes by itself, like leases. */
 const RESTLESS_DIRECTORY = /^\/vms\/lock$|\/(audit|alive|history|ha\/hosts|restic|work-slots|bases|index)$/;
-const RESTLESS_FILE = /^(objects\.json|heartbeats|seen-.*|.*\.tmp)$/;
+const RESTLESS_FILE = /^(objects\.json(\.new)?|heartbeats|seen-.*|.*\.tmp)$/;
 
 /**
  * Lists all that a request could change on a host: its files, and the states of its domains. It starts no
