@@ -209,7 +209,13 @@ Deno.test("a newcomer does all jobs in a browser", async (t) => {
     await tabTo(page, button(dialog, "Shut down web1"));
     await press(page, "Enter");
     await sees(page, "No VM matches");
-    assert.deepEqual([await stateOf("web1"), await stateOf("db1")], [Runstate.poweroff, Runstate.paused]);
+    // It leaves the list as soon as it begins to shut down.
+    await until(
+      "web1 to be off",
+      async () => await stateOf("web1") === Runstate.poweroff || undefined,
+      60_000,
+    );
+    assert.equal(await stateOf("db1"), Runstate.paused);
     await press(page, "/", "Control+a");
     await page.keyboard.type("db");
     await press(page, "Enter", "Delete");
