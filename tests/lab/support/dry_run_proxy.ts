@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { TrackedOperation } from "../../../lib/model/api.gen.ts";
+import { errorMessage } from "../../../lib/model/error.ts";
 import { parseIfJson } from "../../../lib/std/json.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { differenceOf, dryRunRoutes, type Findings, findingsIn } from "../../support/dry_run_comparison.ts";
@@ -96,16 +97,18 @@ export class DryRunProxy implements AsyncDisposable {
     body: unknown,
     id: string | null,
   ): void {
-    this.#comparisons.push((async () => {
-      const operation = id === null ? undefined : await endOf(daemon, id);
-      // The walks kill daemons, which no dry run can foresee.
-      const status = operation?.error?.status ?? response.status;
-      if (id !== null && (operation === undefined || operation.error?.code === "interrupted")) return;
-      if (status === 502 || status === 503) return;
-      const difference = differenceOf(dry, findingsIn(response, body, operation));
-      if (difference) this.#differences.push(`${request}: ${difference}`);
-      this.compared++;
-    })());
+    this.#comparisons.push(
+      (async () => {
+        const operation = id === null ? undefined : await endOf(daemon, id);
+        // The walks kill daemons, which no dry run can foresee.
+        const status = operation?.error?.status ?? response.status;
+        if (id !== null && (operation === undefined || operation.error?.code === "interrupted")) return;
+        if (status === 502 || status === 503) return;
+        const difference = differenceOf(dry, findingsIn(response, body, operation));
+        if (difference) this.#differences.push(`${request}: ${difference}`);
+        this.compared++;
+      })().catch((error) => void this.#differences.push(`${request}: ${errorMessage(error)}`)),
+    );
   }
 }
 
@@ -115,9 +118,13 @@ async function operationsOf(daemon: LabDaemon): Promise<readonly TrackedOperatio
 
 /** Undefined if the daemon has ended first. */
 async function endOf(daemon: LabDaemon, id: string): Promise<TrackedOperation | undefined> {
-  const { operation } = await until(`operation ${id} to end`, async () => {
-    const operation = await daemon.json<TrackedOperation>("GET", `/operations/${id}`).catch(() => undefined);
-    return operation?.state === "running" ? undefined : { operation };
-  }, OPERATION_TIMEOUT_MS);
+  let operation: TrackedOperation | undefined;
+  const hasEnded = async () => {
+    operation = await daemon.json<TrackedOperation>("GET", `/operations/${id}`).catch(() => undefined);
+    return operation?.state !== "running" || undefined;
+  };
+  await until(`operation ${id} to end`, hasEnded, OPERATION_TIMEOUT_MS).catch((error) => {
+    throw new Error(`${errorMessage(error)}: ${JSON.stringify(operation)}`);
+  });
   return operation;
 }
