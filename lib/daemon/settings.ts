@@ -206,8 +206,7 @@ export const SETTINGS = {
     group: "storage",
     type: integer(0, 8_760),
     default: 24,
-    help: "Trash retention: hours for which deleted disks can be restored, unless a new disk needs the " +
-      "space; 0: no trash.",
+    help: "Trash retention: hours for which deleted disks can be restored; 0: no trash.",
   }),
   imageMirror: setting({
     group: "storage",

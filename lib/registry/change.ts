@@ -43,7 +43,7 @@ export interface Change {
    * the replaced state are named after the change.
    */
   readonly replacedBy?: "restore" | "undo" | "firmware" | undefined;
-  /** Set if its entry of the trash neither expires nor makes room for new disks. */
+  /** Set if its entry of the trash does not expire. */
   readonly untilEmptied?: true | undefined;
   /** Set if the disks are to be deleted immediately. */
   readonly now?: true | undefined;

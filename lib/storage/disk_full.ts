@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * The error for a storage that is full. wire/failure_kinds.ts gives it the status 507. pool_room.ts first
- * tries to make room, and host/io_errors.ts reports the guests that a full storage has paused.
+ * The error for a storage that is full. wire/failure_kinds.ts gives it the status 507.
+ * host/io_errors.ts reports the guests that a full storage has paused.
  */
 import { VirtxError } from "../model/error.ts";
-import { msg } from "../model/message.ts";
+import { type MessageLike, msg } from "../model/message.ts";
 import { floorSize } from "../model/sizes.ts";
 import { errnoCode } from "../posix/errno.ts";
 
@@ -21,6 +21,6 @@ export function isDiskFull(error: unknown): boolean {
  * The answer to a request that has found the storage full.
  * @param cause says what could not be done, and ends with the reason as qemu-img or the kernel gives it
  */
-export function diskFull(cause: VirtxError, freeMiB: number): VirtxError {
-  return new VirtxError("no_space", msg`${cause.detail} (${floorSize(freeMiB)} are free)`, { cause });
+export function diskFull(cause: VirtxError, freeMiB: number, hint: MessageLike): VirtxError {
+  return new VirtxError("no_space", msg`${cause.detail} (${floorSize(freeMiB)} are free)${hint}`, { cause });
 }

@@ -2,16 +2,13 @@
 import { VirtxError } from "../model/error.ts";
 import { mention, type MessageLike, msg, safe } from "../model/message.ts";
 import { DISK_MAX_MIB } from "../model/limits.ts";
-import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
+import { emptyingCommand } from "../model/storage/full_pool.ts";
 import { onStorage } from "../posix/storage_error.ts";
-import { notify } from "../std/notices.ts";
 import { diskFull, isDiskFull } from "./disk_full.ts";
 import type { ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
-import type { NewImage } from "./qemu_img.ts";
 import type { Trash } from "./trash.ts";
-import { takesRoomIn } from "./trash_entries.ts";
-import { IMAGES_ROOT } from "../model/paths.ts";
+import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
 import { ceilSize, floorSize } from "../model/sizes.ts";
 import type { RoomPromises, RoomRequest } from "./room_promises.ts";
 
@@ -31,8 +28,8 @@ export interface PoolRoomOptions {
 }
 
 /**
- * Measures the free space of pools, and makes room if a new image does not fit. A pool is named by the mount
- * point of its file system below /vms/ds, or by an empty text for the file system of /vms/ds itself.
+ * Measures the free space of pools. A pool is named by the mount point of its file system below /vms/ds, or
+ * by an empty text for the file system of /vms/ds itself.
  */
 export class PoolRoom {
   readonly promises: RoomPromises;
@@ -113,54 +110,19 @@ export class PoolRoom {
     );
   }
 
-  /**
-   * How much space would become free if the trash of the pool was emptied, in MiB.
-   */
-  async reclaimableMiB(pool = ""): Promise<number> {
-    const entries = await onStorage(msg`Cannot inspect the trash`, () => this.#o.trash.list());
-    const inPool = entries.filter(({ info }) =>
-      info?.until !== UNTIL_EMPTIED && info?.files.some((file) => takesRoomIn(pool, file))
-    );
-    return Math.floor(inPool.reduce((sum, { bytes }) => sum + bytes, 0) / (1 << 20));
-  }
-
-  /**
-   * Creates an image. If its pool is full, purges entries from the pool's trash, and tries again. The
-   * operation's warning or its error names them.
-   */
-  async making(
-    { path, sizeMiB, thick }: NewImage,
-    create: () => Promise<void>,
-    signal?: AbortSignal,
-  ): Promise<void> {
-    const purged: string[] = [];
-    const loss = () =>
-      msg`the deleted disks of "${purged.join('", "')}" were purged from the trash to make room`;
-    for (;;) {
-      try {
-        await create();
-        if (purged.length > 0) notify(signal, { warning: String(loss()) });
-        return;
-      } catch (error) {
-        const failure = purged.length > 0 && error instanceof VirtxError
-          ? VirtxError.wrap(error, msg`${loss()}, but that was not enough`)
-          : error;
-        if (!isDiskFull(error)) throw failure;
-        const pool = await this.poolOf(path);
-        const lacking = async () => thick ? sizeMiB - (await this.freeMiB(pool) ?? Infinity) : 0;
-        if (await lacking() > await this.reclaimableMiB(pool)) throw failure;
-        const names = await this.#o.trash.makeRoom(pool, async () => await lacking() <= 0);
-        if (names.length === 0) throw failure;
-        purged.push(...names);
-      }
-    }
+  /** For a refusal: what emptying the trash would free. Only its users may give up a deleted disk early. */
+  async trashHint(pool: string): Promise<MessageLike> {
+    const path = pool === "" ? SHARED_ROOT : mountPointOf(pool);
+    const trashedMiB = await onStorage(msg`Cannot inspect the trash`, () => this.#o.trash.mibIn(path));
+    return trashedMiB < 1 ? "" : msg`; ${emptyingCommand({ path })} frees ${safe(floorSize(trashedMiB))}`;
   }
 
   /** Adds the free space to the message of an error that reports a lack of it. */
   async explained(error: unknown, path: string): Promise<unknown> {
     if (!(error instanceof VirtxError) || !isDiskFull(error)) return error;
-    const free = await this.freeMiB(await this.poolOf(path));
-    return free === undefined ? error : diskFull(error, free);
+    const pool = await this.poolOf(path);
+    const free = await this.freeMiB(pool);
+    return free === undefined ? error : diskFull(error, free, await this.trashHint(pool));
   }
 }
 

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../diagnostics/defect.ts";
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
-import { UNTIL_EMPTIED } from "../model/storage/trash.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorDetail, ignoring, isInvalid, VirtxError } from "../model/error.ts";
 import { coded } from "../model/message_codes.ts";
@@ -22,7 +21,6 @@ import { entryName, TRASH, TrashClaims } from "./trash_claims.ts";
 import { isStateCopy, statePartAt } from "./state_files.ts";
 import {
   type Located,
-  takesRoomIn,
   type TrashedVolumes,
   TrashEntries,
   type TrashEntry,
@@ -360,26 +358,6 @@ export class Trash {
   }
 
   /**
-   * Deletes entries that could still be restored, the oldest first, until `enough` returns true; at least
-   * one.
-   * @param pool the file system that lacks room, see {@link ImageFiles.poolOf}: entries without files on it
-   * stay
-   * @returns the names of their VMs
-   */
-  async makeRoom(pool: string, enough: () => Promise<boolean>): Promise<readonly string[]> {
-    const removed: string[] = [];
-    for (const { id, info, busy, bytes, files } of await this.list()) {
-      const isTakeable = info !== undefined && info.until !== UNTIL_EMPTIED && !busy && bytes > 0;
-      if (!isTakeable || files.some(({ state }) => state === "foreign")) continue;
-      if (info.files.some(({ path }) => inNetworkPool(path))) continue; // its volumes would free nothing here
-      if (!info.files.some((file, at) => takesRoomIn(pool, file) && files[at]?.state === "kept")) continue;
-      if (removed.length > 0 && await enough()) break;
-      if (await this.#emptyExpired(id, info, "the trash frees space for a new disk")) removed.push(info.name);
-    }
-    return removed;
-  }
-
-  /**
    * Makes sure that no other file has one of the paths.
    * @param way what else the user can do
    * @returns those that have no file at all; an interrupted restore may have put some back
@@ -460,7 +438,7 @@ export class Trash {
     for (const { id, info, busy, files } of entries) {
       const isExpired = info !== undefined && info.until <= now && !busy;
       if (!isExpired || files.some(({ state }) => state === "foreign")) continue;
-      await this.#emptyExpired(id, info, "the trash is emptied of what has expired");
+      await this.#emptyExpired(id, info);
     }
     this.#report(entries);
   }
@@ -484,15 +462,14 @@ export class Trash {
     this.#clear(id);
   }
 
-  async #emptyExpired(id: string, { name, deletedAt }: TrashInfo, message: string): Promise<boolean> {
+  async #emptyExpired(id: string, { name, deletedAt }: TrashInfo): Promise<void> {
     try {
       await this.empty(id);
-      this.#o.log.info(message, { entry: id, name, deleted: new Date(deletedAt).toISOString() });
-      return true;
+      const deleted = new Date(deletedAt).toISOString();
+      this.#o.log.info("the trash is emptied of what has expired", { entry: id, name, deleted });
     } catch (error) {
       // Another host may have been faster.
       logFailure(this.#o.log, "debug", "cannot empty a trash entry", error, { entry: id });
-      return false;
     }
   }
 

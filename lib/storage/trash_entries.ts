@@ -380,14 +380,6 @@ export class TrashEntries {
   }
 }
 
-/**
- * Whether purging an entry makes room in a pool. UEFI variables and TPM state do not count: they are small,
- * and the entry's disks may be in another pool.
- */
-export function takesRoomIn(pool: string, { path, pool: own }: TrashedFile): boolean {
-  return own === pool && statePartAt(path) === undefined;
-}
-
 /** What emptying these files would free. Those that nobody deleted would stay. */
 function mibByPool(files: readonly Located[]): ReadonlyMap<string, number> {
   const sums = new Map<string, number>();

@@ -196,7 +196,7 @@ async function isFinishedLate(t: Deno.TestContext, cluster: LabCluster): Promise
   }
 }
 
-Deno.test("on a full pool what was deleted first gives way to a new disk", async () => {
+Deno.test("on a full pool a new disk is refused, until the trash is emptied", async () => {
   await using lab = await TestLab.up({ hosts: 1, certified: true });
   const host = lab.host();
   await using _small = await smallSharedStorage([host], 32);
@@ -208,10 +208,10 @@ Deno.test("on a full pool what was deleted first gives way to a new disk", async
     await daemon.json("DELETE", `/vms/${uuid}`, { deletestorage: true });
   }
   const list = async () => (await daemon.json<{ items: { id: string }[] }>("GET", "/trash")).items;
-  const [oldest, later] = await list();
-  assert.ok(oldest && later);
+  const deleted = await list();
+  assert.equal(deleted.length, 2);
+  await assert.rejects(create(), /virtx trash empty --pool \/vms frees 20 MiB/);
+  assert.deepEqual(await list(), deleted);
+  await daemon.json("DELETE", `/trash/${deleted[0]?.id}`);
   await create();
-  assert.deepEqual((await list()).map(({ id }) => id), [later.id]);
-  await daemon.says("the trash frees space for a new disk");
-  assert.match(daemon.process.output, new RegExp(`the trash frees space for a new disk.*${oldest.id}`));
 });

@@ -12,7 +12,7 @@ const DESTRUCTIVE = new RegExp(
     /\b(lvm|layers)\.remove\(|[fF]iles\.(write|remove|replace)\(|\b(rm|unlink|rename|writeFile)Sync\(/,
     /\bwriteStream\(/,
     /\.purge\(|\bcall\("rbd_(trash_)?remove"|\.rollBack\(/,
-    /\b(files|store)\.discard\(|[tT]rash\.(put|makeRoom)\(/,
+    /\b(files|store)\.discard\(|[tT]rash\.put\(/,
   ].map(({ source }) => source).join("|"),
   "g",
 );
@@ -78,7 +78,6 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
   "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],
   "storage/pool_probe.ts": [3, "its own probes"],
-  "storage/pool_room.ts": [1, "purges the trash for a new disk, and says so"],
   "storage/guestfs_appliance.ts": [1, "its own unit"],
   "storage/pools.ts": [5, "its own records"],
   "storage/drivers/file/file_driver.ts": [1, "passes a removal to the trash"],

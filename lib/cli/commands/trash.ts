@@ -14,8 +14,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
     path: ["trash", "list"],
     summary: "List deleted VMs and disks that can be restored",
     description:
-      "KIND says what put an entry there. UNTIL is the end of an entry's retention, by the storage's clock. If a new disk needs the space, " +
-      "entries are deleted earlier, the oldest first.",
+      "KIND says what put an entry there. UNTIL is the end of an entry's retention, by the storage's clock.",
     examples: [
       { command: "virtx trash list", summary: "Everything, the oldest first" },
       { command: "virtx trash list -o json", summary: "For scripts" },

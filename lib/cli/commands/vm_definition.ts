@@ -632,8 +632,8 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       "Disks and UEFI variables are kept, unless you use --storage. On a terminal you are asked to " +
       "confirm.\n\n" +
       "Deleted disks go to the trash, and their paths are free at once. virtx trash restore brings back " +
-      "the VM with its disks. The trash keeps them for a day, unless the host is configured otherwise, " +
-      "or until a new disk needs the space. Its UEFI variables and TPM state go to the trash with them.",
+      "the VM with its disks. The trash keeps them for a day, unless the host is configured otherwise. " +
+      "Its UEFI variables and TPM state go to the trash with them.",
     arguments: [VMS],
     flags: [
       DELETE_STORAGE,

@@ -19,6 +19,14 @@ export function contentsCommand({ path, host }: PoolPlace): Message {
     : msg`[virtx storage files ${pool}]`;
 }
 
+/** The command that deletes the entries of the trash that have a disk in a pool. */
+export function emptyingCommand({ path, host }: PoolPlace): Message {
+  const pool = mention.pool(path);
+  return host
+    ? msg`[virtx trash empty --pool ${pool} --host ${mention.host(host.name, host.uuid)}]`
+    : msg`[virtx trash empty --pool ${pool}]`;
+}
+
 /**
  * Emptying the trash cannot be undone. So it is only suggested if it frees something in this pool, and comes
  * first only if that is enough.
@@ -28,12 +36,9 @@ export function fullPoolRemedy(
   { capacity, free }: Pick<PoolFigures, "capacity" | "free">,
   trashedMiB: number,
 ): Message {
-  const { path, host } = place;
   const contents = msg`${contentsCommand(place)} for what takes the most space`;
   if (trashedMiB < 1) return msg`See ${contents}, or grow the pool`;
-  const emptying = host
-    ? msg`[virtx trash empty --pool ${mention.pool(path)} --host ${mention.host(host.name, host.uuid)}]`
-    : msg`[virtx trash empty --pool ${mention.pool(path)}]`;
+  const emptying = emptyingCommand(place);
   const gain = floorSize(trashedMiB);
   return isFull({ capacity, free: free + trashedMiB })
     ? msg`See ${contents}, or grow the pool; ${emptying} frees only ${gain}`

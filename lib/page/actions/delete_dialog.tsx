@@ -102,8 +102,7 @@ export function DeleteDialog({ vms: selected }: { readonly vms: readonly VmRow[]
           {!withDisks
             ? `${isOne ? "The VM" : "The VMs"} cannot be restored. Disks stay in their pools, as orphans.`
             : safety && safety.loss === undefined &&
-              `You can restore ${isOne ? "the VM" : "the VMs"} from the trash for ${safety.hours} hours, ` +
-                "unless a new disk needs the space."}
+              `You can restore ${isOne ? "the VM" : "the VMs"} from the trash for ${safety.hours} hours.`}
         </p>
         {kept.map(({ path, label }) => <p key={path}>Disk “{label}” is kept for the next VM: {path}</p>)}
         {dryRun.error && !dryRun.isOutdated && (

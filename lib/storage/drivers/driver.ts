@@ -8,7 +8,7 @@ import type { NativeDisks } from "./native.ts";
 import type { DiskStream } from "../../model/disk_stream.ts";
 import { inOva } from "../../model/storage/ova.ts";
 import { VirtxError } from "../../model/error.ts";
-import { msg } from "../../model/message.ts";
+import { type MessageLike, msg } from "../../model/message.ts";
 
 /** Identifies a disk on every host that shares it. */
 export interface DiskIdentity {
@@ -119,8 +119,8 @@ export interface DiskCreator {
 export interface DiskPool {
   readonly path: string;
   freeMiB(): Promise<number | undefined>;
-  /** What emptying its trash would free. */
-  reclaimableMiB?(): Promise<number>;
+  /** See PoolRoom.trashHint. */
+  trashHint?(): Promise<MessageLike>;
 }
 
 /**

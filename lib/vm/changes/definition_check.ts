@@ -89,7 +89,6 @@ export class DefinitionChecker {
    * @param duplicateName whether the VM may have the name of another one
    * @param mayBeBases disks that may be backing files of other VMs' images, because the VM only reads them or
    * had them before
-   * @param trashedMiB what the trash will have gained by then, by the paths of pools
    * @param guestMiB the memory that this host has given to the VM's guest
    * @param isConfirmed whether {@link taken} follows with `mayBeBases`, before anything is changed. Then only
    * that call stats the files of all VMs
@@ -108,9 +107,7 @@ export class DefinitionChecker {
       guestMiB = 0,
       arrivesFrom,
       isConfirmed,
-      trashedMiB,
     }: {
-      readonly trashedMiB?: ReadonlyMap<string, number> | undefined;
       readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
       readonly guestMiB?: number | undefined;
@@ -129,7 +126,7 @@ export class DefinitionChecker {
       this.#networks(def),
       this.#idsElsewhere(vm, def, old),
     ]);
-    const rooms = await this.#rooms(plan, def, trashedMiB);
+    const rooms = await this.#rooms(plan, def);
     const flawed = new Set(obstacles.map(({ field }) => field));
     const aliased = await this.#aliased(
       [...gainedDisks(def, old, plan).filter(({ isMade }) => !isMade), ...newlyRead(def, old, plan)]
@@ -219,15 +216,8 @@ export class DefinitionChecker {
     });
   }
 
-  /**
-   * Compares the new disks with the free space of their file systems. If there is not enough room, deleted
-   * files in the trash may still make some.
-   */
-  async #rooms(
-    { provision }: DiskPlan,
-    def: Vmdef,
-    trashedMiB?: ReadonlyMap<string, number>,
-  ): Promise<readonly Room[]> {
+  /** Compares the new disks with the free space of their file systems. */
+  async #rooms({ provision }: DiskPlan, def: Vmdef): Promise<readonly Room[]> {
     const pools: DiskPool[] = [];
     for (const { disk } of provision) pools.push(await this.#o.storage.disks.poolOf(disk.path));
     const rooms: Room[] = [];
@@ -238,11 +228,7 @@ export class DefinitionChecker {
         : 0;
       const free = await pool.freeMiB();
       if (free === undefined) continue;
-      const isShort = storageRoom(disks, def, at, free, promised).obstacles.length > 0;
-      const reclaimable = isShort && pool.reclaimableMiB
-        ? await pool.reclaimableMiB() + (trashedMiB?.get(at) ?? 0)
-        : 0;
-      rooms.push(storageRoom(disks, def, at, free + reclaimable, promised));
+      rooms.push(await storageRoom(disks, def, pool, free, promised));
     }
     return rooms;
   }
@@ -537,22 +523,23 @@ interface Room {
  * Compares the size of new disks with the free space below a mount point: thick disks and copies need it at
  * once, thin ones later.
  */
-function storageRoom(
+async function storageRoom(
   made: readonly PlannedDisk[],
   def: Vmdef,
-  at: string,
+  pool: DiskPool,
   free: number,
   promised: number,
-): Room {
+): Promise<Room> {
   const none = { obstacles: [], warnings: [] };
   const atOnce = made.reduce((sum, planned) => sum + initialMiB(planned), 0);
   const available = Math.max(0, free - promised);
-  const freeText = describeFree(free, promised, msg` below ${safe(at)}`);
+  const freeText = describeFree(free, promised, msg` below ${safe(pool.path)}`);
   const first = atOnce > available ? made.find((planned) => initialMiB(planned) > 0) : made[0];
   const field = `${namedDisks(def).find(([, { path }]) => path === first?.disk.path)?.[0]}.size`;
   if (atOnce > available) {
     const disks = made.some(({ copiedMiB }) => copiedMiB) ? msg`the new disks` : msg`thick disks`;
-    const message = msg`${disks} need ${ceilSize(atOnce)} at once, but ${freeText}`;
+    const hint = await pool.trashHint?.() ?? "";
+    const message = msg`${disks} need ${ceilSize(atOnce)} at once, but ${freeText}${hint}`;
     return { obstacles: [{ code: "no_space", field, ...withFields("message", message) }], warnings: [] };
   }
   const most = made.reduce((sum, { disk }) => sum + disk.size, 0);

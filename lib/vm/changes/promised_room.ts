@@ -53,10 +53,10 @@ async function requireFit(
   promisedMiB: number,
 ): Promise<number> {
   const freeMiB = await pool.freeMiB() ?? Infinity;
-  const lackingMiB = neededMiB + promisedMiB - freeMiB;
-  if (promisedMiB === 0 || lackingMiB <= 0) return freeMiB;
-  if (lackingMiB <= (await pool.reclaimableMiB?.() ?? 0)) return freeMiB;
+  if (promisedMiB === 0 || neededMiB + promisedMiB <= freeMiB) return freeMiB;
   const free = describeFree(freeMiB, promisedMiB, msg` below ${mention.path(pool.path)}`);
-  const why = msg`the new disks need ${ceilSize(neededMiB)} at once, but ${free}`;
+  const why = msg`the new disks need ${ceilSize(neededMiB)} at once, but ${free}${
+    await pool.trashHint?.() ?? ""
+  }`;
   throw new VirtxError("no_space", msg`Cannot ${safe(plan.op)} ${named(plan)}: ${why}`);
 }

@@ -2,34 +2,28 @@
 /** Lets a dry run check a new VM while the one that it will replace still exists. */
 import { showDomain } from "../../domain_xml/show.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { orRefusal, VirtxError } from "../../model/error.ts";
 import { type MessageLike, msg, withFields } from "../../model/message.ts";
 import { unknownVm } from "../../model/error_texts.ts";
 import { allDisks, isProvisioned, namedDisks, outlivesVm, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import type { Registry } from "../../registry/registry.ts";
-import type { Storage } from "../../storage/host/storage.ts";
 import { requireNone } from "./obstacles.ts";
 
 interface ReplacementOptions {
   readonly monitor: Pick<HostMonitor, "domain">;
   readonly registry: Pick<Registry, "everywhere">;
-  readonly storage: Pick<Storage, "disks">;
 }
 
-interface Successor {
-  /** Its new disks have other names where those of the predecessor are still in the way. */
-  readonly def: Vmdef;
-  /** What the predecessor's disks will add to the trash, by the paths of their pools. */
-  readonly trashedMiB: ReadonlyMap<string, number>;
-}
-
-/** @throws VirtxError not_found; conflict: it needs a disk that is deleted with its predecessor */
+/**
+ * Gives new disks other names where those of the predecessor are still in the way. Those go to the trash,
+ * and so free no space.
+ * @throws VirtxError not_found; conflict: it needs a disk that is deleted with its predecessor
+ */
 export async function asSuccessor(
-  { monitor, registry, storage }: ReplacementOptions,
+  { monitor, registry }: ReplacementOptions,
   predecessor: string,
   def: Vmdef,
   verb: MessageLike,
-): Promise<Successor> {
+): Promise<Vmdef> {
   const xml = monitor.domain(predecessor)?.xml ?? (await registry.everywhere(predecessor))[0]?.xml;
   if (xml === undefined) throw unknownVm(predecessor, "replace");
   const trashed = allDisks(showDomain(predecessor, xml).def).filter((disk) =>
@@ -45,15 +39,8 @@ export async function asSuccessor(
     verb,
   );
 
-  const trashedMiB = new Map<string, number>();
-  for (const disk of trashed) {
-    const facts = await orRefusal(storage.disks.inspect(disk, []));
-    if (facts instanceof VirtxError) continue; // only its own host may have it
-    const { path } = await storage.disks.poolOf(disk.path);
-    trashedMiB.set(path, (trashedMiB.get(path) ?? 0) + facts.physicalMiB);
-  }
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk) =>
     isTrashed(disk.path) ? { ...disk, path: disk.path.replace(/(\.\w+)?$/, "-successor$1") } : disk
   );
-  return { def: { ...def, osdisk, disks }, trashedMiB };
+  return { ...def, osdisk, disks };
 }

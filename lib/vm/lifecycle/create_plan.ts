@@ -101,11 +101,10 @@ export async function planCreate(
   const owner = successor && replaces || uuid;
   const checked = await checker.check({
     vm: owner,
-    def: source.withContents?.(successor?.def ?? vmdef) ?? successor?.def ?? vmdef,
+    def: source.withContents?.(successor ?? vmdef) ?? successor ?? vmdef,
     old: undefined,
     tag: uuid,
     taken: claimResources(o.claims, mode, owner, vmdef),
-    trashedMiB: successor?.trashedMiB,
     duplicateName,
     arrivesFrom,
     ...definition.check,

@@ -14,7 +14,6 @@ import type { KnownVms } from "../../../lib/storage/trash.ts";
 import { entryName } from "../../../lib/storage/trash_claims.ts";
 import { TrashEntries } from "../../../lib/storage/trash_entries.ts";
 import type { Removal } from "../../../lib/storage/trash_removal.ts";
-import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { runKilledAt } from "../../support/killed.ts";
 import { numberedUuid } from "../../support/vm_info.ts";
@@ -554,30 +553,28 @@ Deno.test("a file in another host's local pool is not taken for missing, and kee
   assert.deepEqual(await seenBy(numberedUuid(7)), ["unseen", bytes]);
 });
 
-Deno.test("where a new disk would not fit, the oldest of what was deleted goes first, and no more than has to", async () => {
+Deno.test("a new disk that does not fit leaves the trash alone, and says what that holds", async () => {
   await using shared = await SharedStorage.create();
   await using _mount = await Mounted.tmpfs(shared.at("/vms/ds"), "40m");
   const storage = shared.storage();
   const thick = (name: string) => diskAt(`/vms/ds/${name}.raw`, { size: 12, prov: DiskProvisioning.thick });
-  const operation = new OperationHandle();
-  const provision = async (name: string, size = 12) => {
+  const provision = async (name: string) => {
     const created = await storage.disks.plan(thick(name), name);
-    await storage.disks.provision(created, { ...thick(name), size }, operation.signal);
+    await storage.disks.provision(created, thick(name));
     await storage.disks.commit(created);
   };
   for (const [n, name] of ["first", "second", "third"].entries()) {
     await provision(name);
     await storage.files.discard(await decide(storage, [thick(name).path], numberedUuid(20 + n)));
   }
-  await assert.rejects(provision("hopeless", 50), { code: "no_space" });
-  assert.equal(await storage.room.reclaimableMiB(), 36);
-  await provision("fourth");
-  assert.match(operation.warning ?? "", /disks of "web" were purged from the trash/);
-  assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [21, 22].map(numberedUuid));
-  await provision("fifth");
-  await provision("sixth");
-  assert.deepEqual(await storage.trash.list(), []);
-  await assert.rejects(provision("seventh"), { kind: "storage", message: /No space left.*MiB are free/ });
+  await assert.rejects(provision("fourth"), {
+    code: "no_space",
+    message: /; virtx trash empty --pool \/vms frees 36 MiB$/,
+  });
+  assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [20, 21, 22].map(numberedUuid));
+  for (const { id } of await storage.trash.list()) await storage.trash.empty(id);
+  for (const name of ["fourth", "fifth", "sixth"]) await provision(name);
+  await assert.rejects(provision("seventh"), { kind: "storage", message: /No space left.*MiB are free\)$/ });
   assert.deepEqual(await shared.names(), ["fifth.raw", "fourth.raw", "sixth.raw"]);
 
   // Not even an entry can be begun, so only a permanent deletion works.
@@ -592,13 +589,13 @@ Deno.test("where a new disk would not fit, the oldest of what was deleted goes f
   assert.deepEqual(await shared.names(), ["filler", "fourth.raw", "sixth.raw"]);
 });
 
-Deno.test("a new disk takes room from the trash of its own file system alone", async () => {
+Deno.test("a new disk that does not fit is only told of the trash of its own file system", async () => {
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   const pool = shared.at("/vms/ds/pool");
   await Deno.mkdir(pool);
   await using _mount = await Mounted.tmpfs(pool, "20m");
-  await make(shared, "old", OS);
+  await make(shared, "x".repeat(2 << 20), OS);
   await storage.files.discard(await decide(storage, [OS], numberedUuid(20)));
   const provision = async (name: string) => {
     const disk = diskAt(`/vms/ds/pool/${name}/os.raw`, { size: 12, prov: DiskProvisioning.thick });
@@ -607,14 +604,13 @@ Deno.test("a new disk takes room from the trash of its own file system alone", a
     await storage.disks.commit(created);
     return disk.path;
   };
-  await storage.files.discard(await decide(storage, [await provision("first")], numberedUuid(21)));
-  await provision("second");
-  assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [numberedUuid(20)]);
-  await assert.rejects(provision("third"), { code: "no_space", message: /\([78] MiB are free\)$/ });
-  assert.deepEqual((await storage.trash.list()).map(({ id }) => id), [numberedUuid(20)]);
+  const first = await provision("first");
+  await assert.rejects(provision("second"), { code: "no_space", message: /\([78] MiB are free\)$/ });
+  await storage.files.discard(await decide(storage, [first], numberedUuid(21)));
+  await assert.rejects(provision("second"), { message: /--pool \/vms\/ds\/pool frees 12 MiB$/ });
 });
 
-Deno.test("a creation that fails for another reason leaves the trash alone, whatever the disk is called", async () => {
+Deno.test("a creation that fails for another reason is no lack of space, whatever the disk is called", async () => {
   await using shared = await SharedStorage.create();
   const storage = shared.storage();
   await make(shared, "old", OS);
@@ -830,14 +826,12 @@ Deno.test("a filtered list has no entry of another owner, although a second list
   assert.deepEqual((await entries.all(({ name }) => name === "web")).map(({ id }) => id), [ID]);
 });
 
-Deno.test("an entry that is kept until emptied outlasts a disabled trash, and makes no room", async () => {
+Deno.test("an entry that is kept until emptied outlasts a disabled trash", async () => {
   await using shared = await SharedStorage.create();
   await make(shared, "x".repeat(2 << 20), OS);
   const storage = shared.storage({ trashMs: 0 });
   const { until } = await storage.files.discard({ ...await decide(storage, [OS]), untilEmptied: true });
   assert.equal(until, UNTIL_EMPTIED);
   await storage.trash.tidy();
-  assert.equal(await storage.room.reclaimableMiB(), 0);
-  assert.deepEqual(await storage.trash.makeRoom("", () => Promise.resolve(false)), []);
   assert.deepEqual(await storage.trash.restore(ID), [OS]);
 });

@@ -185,7 +185,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
       const isOffloaded = !image.thick && !disk.staged && pools.copiesItself(content.file, path);
       await qemuImg.fill(content, { ...image, path, maxMiB, isOffloaded }, signal);
     };
-    await room.making(image, () => this.#creation.create(created, disk.draft ?? fill), signal);
+    await this.#creation.create(created, disk.draft ?? fill);
     if (streamed === undefined) return;
     const completeMiB = await this.writtenMiB(created) + (content?.physicalMiB ?? 0);
     await this.#o.streamPins.add(streamed.vm, streamed.stream, completeMiB);
@@ -217,7 +217,7 @@ export class FileDriver implements StorageDriver, DiskCreator {
     return {
       path: mountPointOf(pool),
       freeMiB: () => room.freeMiB(pool),
-      reclaimableMiB: () => room.reclaimableMiB(pool),
+      trashHint: () => room.trashHint(pool),
     };
   }
 
