@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { backupData, chooseIntactBackup } from "../client/backups.ts";
+import { requireSafeDefault } from "../model/default_backup.ts";
 import { backupsOf } from "../client/backup_owners.ts";
 import { STATE_FILES, TPM_FILES } from "../../../model/storage/backup.ts";
 import { VirtxError } from "../../../model/error.ts";
@@ -16,6 +17,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     names: [input.argument("backup")],
   });
   const backup = chooseIntactBackup(backups, vm, input.argument("backup"));
+  if (input.argument("backup") === undefined) requireSafeDefault(backup, backups, vm.name);
   const source = { backup: backup.name, vmname: vm.name, vmuuid: vm.uuid };
   using files = UserFiles.open();
   files.createDirectory(directory);

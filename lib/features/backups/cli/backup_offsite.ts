@@ -9,7 +9,9 @@ import { isUuid } from "../../../model/uuid.ts";
 import { offsiteState } from "../model/offsite_state.ts";
 import { countByWriter, isWrittenBy, latestOffsite, writerText } from "../model/offsite_writers.ts";
 import { asOfIn } from "./backup_flags.ts";
-import { changeEach } from "../../../cli/changes/bulk.ts";
+import { changeEach, doEach } from "../../../cli/changes/bulk.ts";
+import { carryOut } from "../../../cli/changes/change.ts";
+import { needsNaming, unnamedError } from "../model/default_backup.ts";
 import type { Change } from "../../../cli/changes/change.ts";
 import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
@@ -79,23 +81,27 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
       const others = `later backups of ${name} are not this cluster's (${countByWriter(later)})`;
       context.err.line(sanitize(`Warning: ${others}; --writer chooses those.`));
     }
-    if (!isGood(offsiteState(latest))) {
-      const better = group.findLast((one) => isGood(offsiteState(one)) && one.cluster === cluster);
-      const hint = better ? `; --backup ${better.name} chooses the latest one that is not` : "";
-      context.err.line(sanitize(`Warning: backup ${latest.name} of ${name} is ${latest.state}${hint}.`));
-    }
-    return { uuid, name, backup: latest.name, snapshot };
+    const state = offsiteState(latest);
+    const good = group.findLast((one) => isGood(offsiteState(one)) && one.cluster === cluster);
+    const refusal = needsNaming(state) && !input.flag("backup")
+      ? unnamedError(name, latest.name, state, good?.name)
+      : undefined;
+    return { uuid, name, backup: latest.name, snapshot, refusal };
   });
   if (vms.length === 0) throw new VirtxError("no_such_backup", `Target "${target}" has no backups`);
-  return await changeEach({ context, input, cluster, vms, parallel: 2 }, (vm) => ({
-    vm,
-    title: `Fetching ${vm.name}`,
-    ...requestFor("POST /vms/{uuid}/backups/fetch", {
-      uuid: vm.uuid,
-      body: { target, name: vm.backup, pool, snapshot: vm.snapshot, asof: asOfIn(input) },
-    }),
-    ...wording("fetch", vm.backup),
-  }));
+  // One VM that needs a choice must not keep a site from getting the others back.
+  return await doEach({ context, input, cluster, vms, parallel: 2 }, async (vm, options) => {
+    if (vm.refusal) throw vm.refusal;
+    return await carryOut({
+      vm,
+      title: `Fetching ${vm.name}`,
+      ...requestFor("POST /vms/{uuid}/backups/fetch", {
+        uuid: vm.uuid,
+        body: { target, name: vm.backup, pool, snapshot: vm.snapshot, asof: asOfIn(input) },
+      }),
+      ...wording("fetch", vm.backup),
+    }, options);
+  });
 }
 
 /** `backup target forget`. */

@@ -15,7 +15,8 @@ import { restoreInPlace } from "./restore_in_place.ts";
 import { confirm } from "../../../cli/changes/prompt.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
-import { defaultBackup, originalWarning } from "../model/vault.ts";
+import { defaultBackup, requireSafeDefault } from "../model/default_backup.ts";
+import { originalWarning } from "../model/vault.ts";
 import { bandwidthIn } from "./backup_flags.ts";
 import { HARDWARE_FLAGS } from "./hardware_flags.ts";
 
@@ -29,6 +30,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const needsAllDisks = (isCopy || !exists) && !input.flag("disk") && !input.flag("exclude");
   const wanted = input.argument("backup") ?? lastGoodPull(context, backups, needsAllDisks);
   const backup = chooseIntactBackup(backups, vm, wanted);
+  if (input.argument("backup") === undefined) {
+    requireSafeDefault(backup, backups, vm.name, input.flag("disk"));
+  }
   const source = isCopy ? undefined : backup.pulled?.source;
   if (source !== undefined && !input.flag("dry-run")) {
     const question = `This backup was pulled into a vault, and ${

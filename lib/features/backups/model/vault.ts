@@ -3,15 +3,8 @@
  * The rules of a vault, with vault_guard.ts and vault_retention.ts. All that its source says may be a lie, so
  * no rule lets that delete a backup.
  */
-import type { Backup } from "../../../model/storage/backup.ts";
 import { isAhead } from "../../../model/storage/backup_order.ts";
-import {
-  isGood,
-  isTrusted,
-  type JudgedDisk,
-  latestThat,
-  type Verdict,
-} from "../../../model/storage/backup_verdict.ts";
+import { isTrusted, type JudgedDisk, type Verdict } from "../../../model/storage/backup_verdict.ts";
 
 export const INVITATION_PREFIX = "vxv_";
 
@@ -80,16 +73,6 @@ export function overdueAt(
   expectS: number,
 ): number {
   return expectS === 0 ? Infinity : Math.max(since + 1_000 * expectS, due + 1_000 * expectS / 2);
-}
-
-/**
- * The backup that a restore takes unless one is named. That is the latest, except in a vault, where the
- * latest may be an attacker's.
- * @param needsAllDisks otherwise the VM keeps the disks that a partial backup lacks, or the user chooses them
- */
-export function defaultBackup(backups: readonly Backup[], needsAllDisks: boolean): Backup | undefined {
-  const latest = backups.at(-1);
-  return latest?.pulled && latestThat(backups, needsAllDisks ? isGood : isTrusted, isTrusted) || latest;
 }
 
 /** Asked before a VM comes back from a vault as itself. */

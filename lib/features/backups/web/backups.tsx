@@ -12,7 +12,7 @@ import { ProtectionNote } from "../../../page/actions/protection_note.tsx";
 import { DELETED, useAbsence } from "../../../page/live/absences.ts";
 import { useJson } from "../../../page/live/answers.ts";
 import { useListed } from "../../../page/live/listed.ts";
-import { parameter } from "../../../page/live/location.ts";
+import { go, parameter } from "../../../page/live/location.ts";
 import { cluster, compareNames } from "../../../page/live/store.ts";
 import { isIsolated } from "../../../page/live/vm_problems.ts";
 import { dateText, twoLines } from "../../../page/objects/common.tsx";
@@ -25,7 +25,7 @@ import { PROTECTED } from "../../../page/parts/restore_point.ts";
 import { STORED_MS } from "../../../page/screens/vm_tiles.tsx";
 import { isUuid } from "../../../model/uuid.ts";
 import { originOf } from "../client/vault_texts.ts";
-import { defaultBackup } from "../model/vault.ts";
+import { defaultBackup, needsNaming } from "../model/default_backup.ts";
 import { browseFiles } from "../../../page/parts/file_browser.tsx";
 import {
   keep,
@@ -121,6 +121,10 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
   };
 }
 
+function pathOfBackups(vm: string): string {
+  return cluster.vms.has(vm) ? `/ui/vms/${vm}/backups` : `/ui/backups/list?vm=${vm}`;
+}
+
 function BackupsByVm(): JSX.Element {
   const [waits, setWaits] = useState(cluster.vms.size > MANY_VMS);
   const { value, error } = useListed("GET /backups", waits ? undefined : { query: QUERY }, ALL_MS);
@@ -144,8 +148,8 @@ function BackupsByVm(): JSX.Element {
         [
           "VM",
           ({ name, latest: { vm }, backups }) =>
-            cluster.vms.has(vm) ? <a href={`/ui/vms/${vm}/backups`}>{name}</a> : twoLines(
-              <a href={`/ui/backups/list?vm=${vm}`}>{name}</a>,
+            cluster.vms.has(vm) ? <a href={pathOfBackups(vm)}>{name}</a> : twoLines(
+              <a href={pathOfBackups(vm)}>{name}</a>,
               `${capitalised(originOf(backups) ?? absence(vm))}, ${vm.slice(0, 8)}`,
             ),
         ],
@@ -163,8 +167,12 @@ function BackupsByVm(): JSX.Element {
         ],
       ]}
       actions={[{ label: "List all", may: waits, run: () => setWaits(false) }]}
-      rowActions={({ latest, backups }) =>
-        offersOf(defaultBackup(backups, !cluster.vms.has(latest.vm)) ?? latest)}
+      rowActions={({ latest, backups }) => {
+        const backup = defaultBackup(backups, !cluster.vms.has(latest.vm)) ?? latest;
+        return needsNaming(judgeBackup(backup).state)
+          ? [{ label: "Choose a backup", may: true, run: () => go(pathOfBackups(latest.vm)) }]
+          : offersOf(backup);
+      }}
       selectionActions={(chosen) => {
         const own = chosen.map(({ latest }) => latest).filter(({ vm, vmdef }) =>
           cluster.mayRestore(vm, vmdef)

@@ -142,7 +142,7 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
     assert.deepEqual(own.map(({ op }: { op: string }) => op), ["BackupRestore"]);
   });
 
-  await t.step("a partial backup is marked, and a restore names the latest complete one", async () => {
+  await t.step("a partial backup is marked, and only used if it is named", async () => {
     await must("vm create --name db --memory 64MiB --disk size=1MiB --disk size=1MiB");
     const complete = await backUp("db");
     const partial = await backUp("db --exclude disk1.qcow2 --incremental");
@@ -152,11 +152,24 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
     assert.match(await must("backup list db"), new RegExp(`${partial} .* partial, incremental `));
     assert.deepEqual((await json("vm get db")).lastbackup.omitted, ["/vms/ds/db/disk1.qcow2"]);
     assert.equal((await api(`/backups/latest?vms=${await uuidOf("db")}`)).body.items[0].partial, true);
-    for (const line of ["backup list db", "vm get db", "backup restore db --yes"]) {
+    for (const line of ["backup list db", "vm get db", `backup restore db ${partial} --yes`]) {
       assert.match((await must(line)).replace(/\s+/g, " "), text, line);
     }
+    const refuses = async (line: string) => {
+      const { code, stderr } = await virtx(line);
+      assert.equal(code, 5, line);
+      assert.match(
+        stderr,
+        new RegExp(`${partial} .* lacks /vms/ds/db/disk1.qcow2; .* good one, ${complete}`),
+      );
+    };
+    await refuses("backup restore db --yes");
+    await refuses("backup restore db --name db2");
+    await refuses("backup download db /nonexistent/db");
+    await must("backup restore db --disk disk0.qcow2 --dry-run");
     await must("vm delete db --storage --now --yes");
-    assert.match(await must("backup restore db"), text);
+    await refuses("backup restore db");
+    assert.match(await must(`backup restore db ${partial}`), text);
   });
 
   await t.step("bad requests are refused with their cause", async () => {
