@@ -164,6 +164,7 @@ async function compareRestore(
     dryRun.code !== 0,
     `verifying ${about}:\n${said}`,
   );
+  assert.equal(verified.code, dryRun.code === 0 ? 0 : 1, `verifying ${about}:\n${said}`);
   if (dryRun.code !== 0) {
     assert.ok(!originalStarts, `the restore of ${about} is refused:\n${said}`);
     assert.match(said, /does not have UEFI firmware/, `only firmware has no substitute: ${about}`);

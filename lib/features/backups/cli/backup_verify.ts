@@ -9,7 +9,7 @@ import { requestFor } from "../../../client/routes.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { changeEach } from "../../../cli/changes/bulk.ts";
 import type { Context } from "../../../cli/core/command.ts";
-import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import { ownersOf } from "../client/owner_names.ts";
@@ -28,12 +28,14 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ? await namedOwners(cluster, refs, name)
     : await allOwners(cluster);
   if (vms.length === 0 && !context.options.quiet) context.err.line("No backups.");
-  return await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
+  let isRestorable = true;
+  const exitCode = await changeEach({ context, input, cluster, vms, parallel: 1 }, (vm) => ({
     vm,
     title: `Verifying the backups of ${vm.name}`,
     ...requestFor("POST /vms/{uuid}/backups/verify", { uuid: vm.uuid, query: { name } }),
     done: (result, warning) => {
-      const { verified, unchecked } = readAs("BackupVerification", result);
+      const { verified, unchecked, unrestorable = [] } = readAs("BackupVerification", result);
+      isRestorable &&= unrestorable.length === 0;
       const rest = unchecked.length > 0 ? `; without checksums: ${unchecked.join(", ")}` : "";
       return `${counted(verified.length, "backup")} verified${rest}${warning && `; ${warning}`}`;
     },
@@ -43,6 +45,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         : { unrestorable: null, ...readAs("BackupVerification", result) },
     begun: "verifying",
   }));
+  return exitCode === ExitCode.ok && !isRestorable ? ExitCode.refused : exitCode;
 }
 
 async function allOwners(cluster: Cluster): Promise<readonly Named[]> {

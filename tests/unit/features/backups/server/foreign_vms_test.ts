@@ -180,13 +180,12 @@ Deno.test("a VM of another tool", async (t) => {
     const { sha256: _, ...manifest } = JSON.parse(await Deno.readTextFile(file));
     manifest.vmdef.cpudef.cores = 4096;
     await Deno.writeFile(file, encodeManifest(manifest));
-    const [{ verified, unrestorable }] = await json(`backup verify ${uuid}`);
+    const [{ verified, unrestorable }] = JSON.parse((await virtx(`backup verify ${uuid} -o json`)).stdout);
     assert.equal(verified.length, 2);
     assert.deepEqual(unrestorable.map(({ name }: { name: string }) => name), [backup]);
-    assert.match(
-      (await must(`backup verify ${uuid}`)).all,
-      /would not restore: cpudef must not give more than/,
-    );
+    const { code, stdout, stderr } = await virtx(`backup verify ${uuid}`);
+    assert.equal(code, 1);
+    assert.match(stdout + stderr, /would not restore: cpudef must not give more than/);
     assert.match(
       (await virtx(`backup restore ${uuid} ${backup} --name y`)).stderr,
       /must not give more than/,
