@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
+import { DEFAULT_LIFE_DAYS } from "../../model/access/token_expiry.ts";
 import { parseDuration } from "../../cli/output/units.ts";
 import { call } from "../live/calls.ts";
 import { useListed } from "../live/listed.ts";
@@ -26,7 +27,7 @@ export const ADD_TOKEN: Offer = {
     showForm({
       title: "Create a token",
       action: "Create token",
-      initial: { name: "", role: "viewer", expires: "30d", ...reachValues() },
+      initial: { name: "", role: "viewer", expires: `${DEFAULT_LIFE_DAYS}d`, ...reachValues() },
       fields: (values) => [
         NAME,
         { key: "role", label: "Role", isHalf: true, options: ROLE_OPTIONS },

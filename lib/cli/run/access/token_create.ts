@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { DEFAULT_LIFE_DAYS } from "../../../model/access/token_expiry.ts";
 import { fingerprintText } from "../../../client/authority.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { HostState } from "../../../model/enums.ts";
@@ -21,7 +22,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const body = {
     name: input.required("name"),
     role: input.string("role") ?? "viewer",
-    expires: now() + parseDuration(input.string("expires") ?? "30d", "--expires"),
+    expires: now() + parseDuration(input.string("expires") ?? `${DEFAULT_LIFE_DAYS}d`, "--expires"),
     team: input.string("team"),
     scope: await scopeIn(input, cluster),
     certificate: file === undefined ? undefined : await readCertificate(file),

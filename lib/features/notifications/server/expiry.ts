@@ -3,7 +3,7 @@
 import type { AccessControl } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
 import type { Fault, Health } from "../../../diagnostics/health.ts";
-import { EXPIRY_NOTICE_MS, isShortLived, latestExpiryOf } from "../../../model/access/token_expiry.ts";
+import { EXPIRY_NOTICE_MS, latestExpiryOf, noticeMsOf } from "../../../model/access/token_expiry.ts";
 import { homeOf } from "../../../model/access/visitor.ts";
 import { type Message, msg, safe } from "../../../model/message.ts";
 import { expiryOf, type Trusted, TrustExpiry } from "../../../pki/trust_expiry.ts";
@@ -65,7 +65,7 @@ export class Expiry {
 
   get #lastingTokens(): readonly StoredToken[] {
     return (this.#o.access?.list.current.tokens ?? [])
-      .filter((token) => !token.account && homeOf(token) === undefined && !isShortLived(token));
+      .filter((token) => !token.account && homeOf(token) === undefined && noticeMsOf(token) !== undefined);
   }
 
   async #currentUses(): Promise<ReadonlyMap<string, number>> {
@@ -93,7 +93,7 @@ export class Expiry {
     return this.#lastingTokens.flatMap((token) => {
       const { id, name, expires } = token;
       const isInUse = now - (uses.get(id) ?? -Infinity) < IN_USE_MS;
-      if (!isInUse || expires - now > EXPIRY_NOTICE_MS || now - expires > EXPIRED_MS) return [];
+      if (!isInUse || expires - now > (noticeMsOf(token) ?? 0) || now - expires > EXPIRED_MS) return [];
       const fault: Fault = {
         code: "token_expiring",
         subject: `object:tokens/${name}`,

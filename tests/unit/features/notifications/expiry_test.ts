@@ -69,10 +69,13 @@ Deno.test("a token's remedy is an extension only if the token can have one", asy
   assert.match(await remedyFor(token("over", 90), 91), /^Make a new one of that name/);
 });
 
-Deno.test("short-lived tokens and accounts are not reported", async () => {
+Deno.test("a default token is reported a week ahead, but no shorter one, and no account", async () => {
   await using dir = await TempDir.create();
-  const review = hostWith(dir, [token("default", 30), token("ann", 40, { account: {} })]);
-  assert.deepEqual(await review(29, "default", "ann"), []);
+  const review = hostWith(dir, [token("default", 30), token("weeks", 28), token("ann", 40, { account: {} })]);
+  assert.deepEqual(await review(22, "default", "weeks", "ann"), []);
+  assert.deepEqual(await review(23), [
+    'info object:tokens/default (1): token "default" is only valid until 1970-01-31',
+  ]);
 });
 
 Deno.test("a target's certificate is reported unless its successor is trusted too", async () => {
