@@ -13,8 +13,10 @@ export interface Stack {
   readonly losesWrites?: true;
   /** Whether its libvirt and QEMU are reshaped as RHEL and SUSE package them. */
   readonly isModular?: true;
-  /** Whether it runs all tests that depend on QEMU and libvirt, and not only the writing guests. */
+  /** Whether it runs all tests of data and leases, and not only the writing guests. */
   readonly runsEngineTests?: true;
+  /** Whether it has the newest libvirt, and so also runs the tests of definitions. */
+  readonly isNewest?: true;
 }
 
 /** The stacks beside plain Debian 12, on which all other tests run. */
@@ -27,7 +29,14 @@ export const STACKS: readonly Stack[] = [
     losesWrites: true,
   },
   { name: "trixie", title: "Debian 13", suite: "trixie", backports: [], runsEngineTests: true },
-  { name: "sid", title: "Debian unstable", suite: "sid", backports: [], runsEngineTests: true },
+  {
+    name: "sid",
+    title: "Debian unstable",
+    suite: "sid",
+    backports: [],
+    runsEngineTests: true,
+    isNewest: true,
+  },
   {
     name: "modular",
     title: "Debian 13 in the shape of RHEL",

@@ -8,34 +8,38 @@ import type { Part } from "./parts.ts";
 /** The guests whose every write is checked, for a stack that has the same QEMU series as another. */
 const GUEST_TESTS: readonly string[] = ["lab/trimming_guest", "lab/writing_guest"];
 
-/** The tests whose result depends on what QEMU and libvirt do. */
+/** The tests in which a guest's data or its lease depends on what QEMU and libvirt do. */
 const ENGINE_TESTS: readonly string[] = [
   "lab/disk_copies",
-  "lab/domain_edit",
-  "lab/domain_xml",
   "lab/features/adoption/running_guest",
   "lab/features/backups/backups",
   "lab/features/imports/live_import",
   "lab/features/replication/replication",
-  "lab/firmware_forms",
   "lab/freeze",
-  "lab/hardware",
-  "lab/import",
   "lab/io_error",
   "lab/iscsi",
   "lab/leases",
-  "lab/live_edit",
   "lab/migration",
   "lab/migration_bitmaps",
   "lab/migration_state",
   "lab/migration_variables",
   "lab/qcow2_version2",
   "lab/snapshots",
-  "lab/tls_migration",
+  "lab/trimming_guest",
   "lab/untested_qemu",
   "lab/writing_guest",
+];
+
+/** The tests of what libvirt accepts. CI runs them on the oldest libvirt, and one stack on the newest. */
+const DEFINITION_TESTS: readonly string[] = [
+  "lab/domain_edit",
+  "lab/domain_xml",
+  "lab/firmware_forms",
+  "lab/hardware",
+  "lab/import",
+  "lab/live_edit",
+  "lab/tls_migration",
   "long/migration_blockers",
-  "long/trimming_guest",
 ];
 
 /** The tests that only the modular stack can run. */
@@ -43,7 +47,10 @@ const MODULAR_TESTS = "tests/modular";
 
 /** The files and directories that a stack runs before a release. */
 export function stackTests(stack: Stack): readonly string[] {
-  const names = stack.runsEngineTests ? ENGINE_TESTS : GUEST_TESTS;
+  const names = [
+    ...stack.runsEngineTests ? ENGINE_TESTS : GUEST_TESTS,
+    ...stack.isNewest ? DEFINITION_TESTS : [],
+  ];
   return [...names.map((name) => `tests/${name}_test.ts`), ...stack.isModular ? [MODULAR_TESTS] : []];
 }
 

@@ -164,10 +164,11 @@ Deno.test("each stack runs the writing guests after a survey of its own, and two
   const guests = ["tests/lab/trimming_guest_test.ts", "tests/lab/writing_guest_test.ts"];
   assert.deepEqual(filesOn("backports"), guests);
   assert.deepEqual(filesOn("modular"), [...guests, "tests/modular/single_host_test.ts"]);
-  assert.deepEqual(filesOn("sid"), filesOn("trixie"));
-  for (const name of ["lab/writing_guest", "long/trimming_guest", "lab/migration"]) {
-    assert.ok(filesOn("sid").includes(`tests/${name}_test.ts`), name);
+  assert.deepEqual(filesOn("trixie").filter((file) => !filesOn("sid").includes(file)), []);
+  for (const file of [...guests, "tests/lab/migration_test.ts"]) {
+    assert.ok(filesOn("trixie").includes(file), file);
   }
+  assert.ok(filesOn("sid").includes("tests/lab/domain_xml_test.ts"));
   for (const { needs, stack } of parts.filter(({ command }) => !command)) {
     assert.ok(needs.includes("build") && needs.includes(`${stack}: survey`));
   }
