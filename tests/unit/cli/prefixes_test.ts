@@ -129,8 +129,8 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
       "vm template web10 golden",
       "team create blue",
       // A restore is only requested if its dry run passes, so the snapshot is of another disk.
+      "vm backup web10",
       "vm update web10 --disk /vms/ds/other.qcow2,size=1MiB",
-      "vm backup web10 --exclude other.qcow2",
       "snapshot create web10 x --exclude web10.qcow2",
       "vm delete old10 -s -y",
     ]
