@@ -101,7 +101,12 @@ export function rowOf(page: Page, name: string): Locator {
 
 /** Waits until a text can be seen. */
 export async function sees(within: Page | Locator, text: string | RegExp): Promise<void> {
-  await within.getByText(text).filter({ visible: true }).first().waitFor();
+  await within.getByText(text).filter({ visible: true }).first().waitFor().catch(async (error) => {
+    const page = "page" in within ? within.page() : within;
+    const shown = await page.locator("body").innerText({ timeout: 5_000 }).catch(() => "");
+    error.message += `\nThe page shows:\n${shown.slice(0, 2_000)}`;
+    throw error;
+  });
 }
 
 /** Presses keys, one after the other. */

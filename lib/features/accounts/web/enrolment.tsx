@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { JSX } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import { displayName } from "../../../model/access/principal.ts";
+import { displayName, isAccount } from "../../../model/access/principal.ts";
 import type { Enrolled, EnrolmentOffer } from "../../../model/api.gen.ts";
 import { ask, messageOf, request } from "../../../page/live/api.ts";
 import { place } from "../../../page/live/location.ts";
@@ -45,16 +45,19 @@ export function Enrolment({ invitation }: { readonly invitation: string }): JSX.
   }
   if (!offer) return null;
   const onEnrolled = offer.keeps_second_factor ? (done: Enrolled) => enter(done).catch(fail) : setEnrolled;
+  // After a reset of one's own account, the old session is about to end. The form must not jump then.
+  const isSwitching = signedIn !== undefined &&
+    !(isAccount(signedIn) && displayName(signedIn) === offer.name);
   return (
     <>
-      {signedIn && (
+      {isSwitching && (
         <Note tone="warn">
           This browser is signed in as {displayName(signedIn)}. If you go on, it signs in as {offer.name}{" "}
           instead.
         </Note>
       )}
       <SetupForm invitation={invitation} offer={offer} onEnrolled={onEnrolled} />
-      {signedIn && <button type="button" class="quiet" onClick={forgetInvitation}>Go back</button>}
+      {isSwitching && <button type="button" class="quiet" onClick={forgetInvitation}>Go back</button>}
     </>
   );
 }
