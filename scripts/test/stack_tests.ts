@@ -8,6 +8,9 @@ import type { Part } from "./parts.ts";
 /** The guests whose every write is checked, for a stack that has the same QEMU series as another. */
 const GUEST_TESTS: readonly string[] = ["lab/trimming_guest", "lab/writing_guest"];
 
+/** The modular stack has the very QEMU of Debian 13, and only another libvirt around it. */
+const MODULAR_GUEST_TESTS: readonly string[] = ["lab/writing_guest"];
+
 /** The tests in which a guest's data or its lease depends on what QEMU and libvirt do. */
 const ENGINE_TESTS: readonly string[] = [
   "lab/disk_copies",
@@ -47,8 +50,9 @@ const MODULAR_TESTS = "tests/modular";
 
 /** The files and directories that a stack runs before a release. */
 export function stackTests(stack: Stack): readonly string[] {
+  const guests = stack.isModular ? MODULAR_GUEST_TESTS : GUEST_TESTS;
   const names = [
-    ...stack.runsEngineTests ? ENGINE_TESTS : GUEST_TESTS,
+    ...stack.runsEngineTests ? ENGINE_TESTS : guests,
     ...stack.isNewest ? DEFINITION_TESTS : [],
   ];
   return [...names.map((name) => `tests/${name}_test.ts`), ...stack.isModular ? [MODULAR_TESTS] : []];
