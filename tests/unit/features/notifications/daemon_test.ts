@@ -67,7 +67,7 @@ Deno.test("a daemon mutes, sums up and sends heartbeats", async (t) => {
   });
 
   await t.step("a team mutes only its own problems, and does not read others' notes", async () => {
-    const team = await asUser("blue", "--role operator --vms blue* --private");
+    const team = await asUser("blue", "--role operator --vms blue* --private --expires 7d");
     const { body: { items: [{ muted }] } } = await team("/problems");
     assert.deepEqual([muted.by, muted.note], ["", ""]);
     const missing = `vm_isolated:vm:${crypto.randomUUID()}`;
