@@ -5,13 +5,13 @@ import type { Stack } from "../stack/stacks.ts";
 import { durationOf, type Durations, entryName } from "./durations.ts";
 import type { Part } from "./parts.ts";
 
-/** The guests whose every write is checked, for a stack that has the same QEMU series as another. */
+/** The guests whose every write is checked. Each QEMU runs them. */
 const GUEST_TESTS: readonly string[] = ["lab/trimming_guest", "lab/writing_guest"];
 
 /** The modular stack has the very QEMU of Debian 13, and only another libvirt around it. */
 const MODULAR_GUEST_TESTS: readonly string[] = ["lab/writing_guest"];
 
-/** The tests in which a guest's data or its lease depends on what QEMU and libvirt do. */
+/** The other tests in which a guest's data or its lease depends on what QEMU and libvirt do. */
 const ENGINE_TESTS: readonly string[] = [
   "lab/disk_copies",
   "lab/features/adoption/running_guest",
@@ -28,9 +28,7 @@ const ENGINE_TESTS: readonly string[] = [
   "lab/migration_variables",
   "lab/qcow2_version2",
   "lab/snapshots",
-  "lab/trimming_guest",
   "lab/untested_qemu",
-  "lab/writing_guest",
 ];
 
 /** The tests of what libvirt accepts. CI runs them on the oldest libvirt, and one stack on the newest. */
@@ -50,9 +48,9 @@ const MODULAR_TESTS = "tests/modular";
 
 /** The files and directories that a stack runs before a release. */
 export function stackTests(stack: Stack): readonly string[] {
-  const guests = stack.isModular ? MODULAR_GUEST_TESTS : GUEST_TESTS;
   const names = [
-    ...stack.runsEngineTests ? ENGINE_TESTS : guests,
+    ...stack.isModular ? MODULAR_GUEST_TESTS : GUEST_TESTS,
+    ...stack.runsEngineTests ? ENGINE_TESTS : [],
     ...stack.isNewest ? DEFINITION_TESTS : [],
   ];
   return [...names.map((name) => `tests/${name}_test.ts`), ...stack.isModular ? [MODULAR_TESTS] : []];
