@@ -69,10 +69,9 @@ export async function openClientAuthorities(
  * without credentials, whoever reaches one of them would control all VMs.
  */
 function listenProblem(
-  { listen, insecure, hostPort, clientCa, tlsMinimum }: Config,
+  { listen, hostPort }: Config,
   isSecured: boolean,
 ): { readonly problem: string; readonly hint: string } | undefined {
-  if (insecure) return undefined;
   if (isSecured) {
     const same = listen.find(({ port }) => port === hostPort);
     return same && {
@@ -80,9 +79,7 @@ function listenProblem(
       hint: "choose another port for --listen, or for --host-port",
     };
   }
-  // Loopback is served by plain HTTP, with a warning, unless the settings ask for TLS.
-  const wantsTls = clientCa !== null || tlsMinimum !== "1.2";
-  const first = listen.find((address) => !isLoopback(address)) ?? (wantsTls ? listen[0] : undefined);
+  const first = listen.find((address) => !isLoopback(address)) ?? listen[0];
   if (first === undefined) return undefined;
   const [whence, trusted] = isLoopback(first)
     ? ["by every user of this machine", "they are all trusted"]

@@ -151,17 +151,13 @@ export async function serveApi(
     log,
     metrics,
   });
-  if (isOpen && config.insecure) {
+  if (isOpen) {
     log.warn("everybody who reaches this host controls all VMs (--insecure)", {
       hint: "virtx cluster secure ends that on all hosts",
     });
-  } else if (isOpen) {
-    log.warn("every local user controls all VMs: the API is on loopback without authentication", {
-      hint: "use only the unix socket, or run virtxd init to get TLS and tokens",
-    });
   } else if (config.listen.length === 0 && config.socket === null) {
     log.warn("the API is off: there is neither a socket nor an address", {
-      hint: "--listen 127.0.0.1:8080 serves it on loopback",
+      hint: "remove --socket none, or add --listen",
     });
   }
   const group = await step(

@@ -53,7 +53,7 @@ export const SETTINGS = {
     default: [],
     help:
       "Also serve the API at these addresses: by TLS to those who have a token, which needs virtxd init or join; " +
-      "otherwise by plain HTTP, which needs --insecure except on loopback.",
+      "otherwise by plain HTTP, which needs --insecure, also on loopback.",
   }),
   tlsMinimum: setting({
     group: "listening",

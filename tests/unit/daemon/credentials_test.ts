@@ -18,7 +18,7 @@ function listening(address: string): Config {
   return { ...DEFAULTS, listen: settingOf("listen").type.fromText(address) as Config["listen"] };
 }
 
-Deno.test("a public address needs credentials or --insecure, and the refusal says who could reach it", async () => {
+Deno.test("any address needs credentials or --insecure, and the refusal says who could reach it", async () => {
   await using dir = await TempDir.create();
   const directories = new Directories(dir.path);
   const cases = {
@@ -27,14 +27,7 @@ Deno.test("a public address needs credentials or --insecure, and the refusal say
   };
   for (const [whence, addresses] of Object.entries(cases)) {
     for (const address of addresses) {
-      // Loopback is only refused if the settings ask for TLS.
-      const isLocal = whence !== "from other machines";
-      if (isLocal) {
-        assert.equal(await openCredentials(listening(address), directories), undefined);
-        await assert.rejects(openCredentials({ ...listening(address), clientCa: "/ca.pem" }, directories));
-      }
-      const config: Config = { ...listening(address), tlsMinimum: isLocal ? "1.3" : "1.2" };
-      await assert.rejects(openCredentials(config, directories), (error) => {
+      await assert.rejects(openCredentials(listening(address), directories), (error) => {
         assert.ok(error instanceof StartFailure);
         assert.match(error.message, new RegExp(`can be reached ${whence}, and this host has no credentials`));
         assert.match(error.hint, /virtxd init .* virtxd join .* --insecure/);
