@@ -230,7 +230,7 @@ export const VmdefSchema = z.strictObject({
   vlanid: int16("VLAN id; 0: none", VLAN_MAX).optional(),
   firmware: FirmwareSchema.optional(),
   genid: text(
-    'Generation ID; empty: none; "auto": generated; else a UUID. Without this field, a new windows11 VM ' +
+    'Generation ID; empty: none; "auto": generated; else a UUID. Without this field, a new Windows VM ' +
       "gets one, and an update of a Windows VM keeps it",
   ).toLowerCase().optional(),
   on_io_error: z.enum(IO_ERROR_POLICIES).optional().openapi({

@@ -13,7 +13,7 @@ import { checkPreset } from "./preset.ts";
 import { definitionTree } from "./print.ts";
 import { invalidDefinition } from "./read.ts";
 import { inPlaceOfTemplate, templateDefinition } from "./template.ts";
-import { profileOf } from "../../model/definition/os_profile.ts";
+import { isWindows, profileOf } from "../../model/definition/os_profile.ts";
 
 type Tree = Readonly<Record<string, unknown>>;
 
@@ -134,8 +134,8 @@ function baseTree(template: Vmdef): Tree {
   const open = ({ path: _path, size: _size, ...disk }: Tree): Tree => disk;
   return {
     ...tree,
-    // A new VM gets it by the profile, and an existing one keeps what it has.
-    ...profileOf(template.os) && { genid: null },
+    // A new VM gets one of its own, and an existing one keeps what it has.
+    ...isWindows(template.os) && { genid: null },
     disks: [disks].flat().map((disk) => isTable(disk) && disk.image ? open(disk) : disk),
   };
 }

@@ -42,7 +42,8 @@ import { readNet } from "./nets.ts";
 import { namedIssues } from "./read.ts";
 import { withProfileBuses } from "./profile.ts";
 import { driveNames, withMedia } from "./drives.ts";
-import { profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
+import { impliedGenid } from "../../model/definition/generation_id.ts";
+import { isWindows, profileOf, windowsNicModel } from "../../model/definition/os_profile.ts";
 import { networkOf } from "../../model/network.ts";
 import { completeTag } from "./tag_input.ts";
 
@@ -129,9 +130,11 @@ export function definitionFromFlags(flags: DefinitionFlags, base?: Vmdef, old?: 
 /** Adds the defaults of a new VM's OS profile. */
 export function withProfileFlags(flags: DefinitionFlags): DefinitionFlags {
   const profile = profileOf(flags.os);
-  if (profile === undefined) return flags;
+  if (!isWindows(flags.os)) return flags;
+  const { genid = impliedGenid(flags.os) } = flags;
+  if (profile === undefined) return { ...flags, genid };
   const { cpus = `${profile.cpus}`, memory = `${profile.memoryMiB}MiB`, tpm = true } = flags;
-  const { firmware = "uefi", secureBoot = firmware === "uefi", genid = profile.genid } = flags;
+  const { firmware = "uefi", secureBoot = firmware === "uefi" } = flags;
   return { ...flags, cpus, memory, tpm, firmware, secureBoot, genid };
 }
 

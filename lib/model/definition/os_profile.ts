@@ -10,18 +10,16 @@ export interface OsProfile {
   readonly cpus: number;
   readonly memoryMiB: number;
   readonly diskMiB: number;
-  /** Not for the installer: see generation_id.ts. */
-  readonly genid: string;
 }
 
-export const WINDOWS_11: OsProfile = { cpus: 2, memoryMiB: 4_096, diskMiB: 65_536, genid: "auto" };
+export const WINDOWS_11: OsProfile = { cpus: 2, memoryMiB: 4_096, diskMiB: 65_536 };
 
 /** `windows` has none, because scripts rely on the hardware that it has always got. */
 export function profileOf(os: unknown): OsProfile | undefined {
   return os === "windows11" ? WINDOWS_11 : undefined;
 }
 
-export function isWindows(os: string | undefined): boolean {
+export function isWindows(os: unknown): boolean {
   return os === "windows" || os === "windows11";
 }
 
@@ -46,7 +44,9 @@ export function windowsNicModel(firstNicModel?: NetModel | null): NetModel {
  */
 export function withProfile(def: Loose<Vmdef>): Loose<Vmdef> {
   const profile = profileOf(def?.os);
-  if (!def || !profile) return def;
+  if (!def || !isWindows(def.os)) return def;
+  const genid = def.genid ?? "auto"; // see generation_id.ts
+  if (!profile) return { ...def, genid };
   const withBus = (disk: Loose<Disk>): Loose<Disk> => {
     if (disk?.device === DiskDevice.lun || needsVirtio(disk)) return disk;
     const usual = disk?.device === DiskDevice.cdrom ? DiskBus.sata : windowsBus(def.osdisk?.bus);
@@ -58,7 +58,7 @@ export function withProfile(def: Loose<Vmdef>): Loose<Vmdef> {
     ...!(nodes || sockets || cores || threads) && { cpudef: { ...def.cpudef, cores: profile.cpus } },
     ...def.firmware === undefined &&
       { firmware: Firmware.uefi, secure_boot: def.secure_boot ?? true, tpm: def.tpm ?? true },
-    genid: def.genid ?? profile.genid,
+    genid,
     osdisk: withBus(def.osdisk),
     disks: def.disks?.map(withBus),
     nets: def.nets?.map((net) =>

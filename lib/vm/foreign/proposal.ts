@@ -4,6 +4,7 @@ import type { DomainContext } from "../../domain_xml/context.ts";
 import { portableMachine } from "../../domain_xml/copies/substitutes.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning, Firmware } from "../../model/enums.ts";
 import { DESCRIPTION_MAX, DISK_MAX_MIB, NAME_MAX, RELAXED_ITEMS_MAX } from "../../model/limits.ts";
+import { impliedGenid } from "../../model/definition/generation_id.ts";
 import { normaliseVmdef } from "../../model/definition/normalise.ts";
 import { withNeededLimits, withoutUntrusted } from "../../model/definition/recreation.ts";
 import {
@@ -71,6 +72,7 @@ export async function propose(
       ...{ name, osdisk, disks, machine },
       cpudef: { model: DEFAULT_CPU_MODEL, ...def.cpudef },
       description: def.description?.replace(/(?![\n\t])\p{Cc}/gu, "").slice(0, DESCRIPTION_MAX) || undefined,
+      genid: def.genid || (vm.isOwn ? "" : impliedGenid(def.os)),
       secure_boot: def.secure_boot || undefined,
       tpm: def.tpm || undefined,
     });

@@ -14,9 +14,10 @@ Deno.test("the generation ID", async (t) => {
   const exported = async (name: string) => JSON.parse((await virtx(`vm export ${name} -o json`)).stdout);
   const genidOf = async (name: string) => (await exported(name)).genid;
 
-  await t.step("of a new windows11 VM is generated, unless the file refuses it", async () => {
-    await converge([vm("new", WINDOWS_11), vm("bare", `${WINDOWS_11}\ngenid: none`)]);
-    assert.ok(isUuid(await genidOf("new")));
+  await t.step("of a new Windows VM is generated, unless the file refuses it", async () => {
+    await converge([vm("new", WINDOWS_11), vm("dc", "os: windows"), vm("bare", `${WINDOWS_11}\ngenid: none`)]);
+    await virtx("vm create flagged --os windows --memory 64MiB --disk size=1MiB");
+    for (const name of ["new", "dc", "flagged"]) assert.ok(isUuid(await genidOf(name)), name);
     assert.equal(await genidOf("bare"), undefined);
   });
 
@@ -31,7 +32,7 @@ Deno.test("the generation ID", async (t) => {
   });
 
   await t.step("is added to Windows VMs by vm modernize, and stays until a file says none", async () => {
-    await converge([vm("server", "os: windows"), vm("other")]);
+    await converge([vm("server", "os: windows\ngenid: none"), vm("other")]);
     const files = [JSON.stringify(await exported("bare")) + "\n", vm("server", "os: windows"), vm("other")];
     await virtx("vm modernize bare server other");
     const genid = await genidOf("server");
