@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { recordPresentOvercommit } from "../scheduler/present_overcommit.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { periodicJobs } from "./periodic_jobs.ts";
+import type { StartContext } from "./start_context.ts";
 import type { VmManagement } from "./vm_management.ts";
 
 const REFRESH_MS = 15_000;
@@ -11,6 +13,7 @@ const REFRESH_MS = 15_000;
  */
 export function feedMemoryLedger(
   { hostUuid, hypervisor, monitor, hostSettings, haRecords, ends }: LocalHost & VmManagement,
+  { directories, log }: Pick<StartContext, "directories" | "log">,
   every: ReturnType<typeof periodicJobs>,
   kindsOnStorage: () => Promise<readonly string[] | undefined>,
 ): void {
@@ -22,11 +25,19 @@ export function feedMemoryLedger(
       return ends.of(vm)?.restarts || undefined;
     },
   };
-  every(REFRESH_MS, "read this host's memory limits", async () => {
-    if ((await kindsOnStorage())?.includes(hostSettings.kind.name)) await hostSettings.of(hostUuid);
-  }).run();
   // virsh autostart causes no event.
-  every(REFRESH_MS, "list the VMs that libvirt starts with the host", async () => {
+  const readAutostarts = async (): Promise<void> => {
     if (hypervisor.connected) monitor.memory.libvirtAutostarts = new Set(await hypervisor.autostartDomains());
+  };
+  every(REFRESH_MS, "list the VMs that libvirt starts with the host", readAutostarts).run();
+  let isOvercommitRecorded = false;
+  every(REFRESH_MS, "read this host's memory limits", async () => {
+    const kinds = await kindsOnStorage();
+    if (kinds?.includes(hostSettings.kind.name)) await hostSettings.of(hostUuid);
+    if (kinds === undefined || isOvercommitRecorded || !hypervisor.connected) return;
+    await readAutostarts();
+    const markPath = directories.stateFile(hostUuid, "overcommit-recorded");
+    await recordPresentOvercommit({ hostUuid, ledger: monitor.memory, hostSettings, markPath, log });
+    isOvercommitRecorded = true;
   }).run();
 }

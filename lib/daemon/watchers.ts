@@ -120,7 +120,7 @@ export function startWatchers(
   const kindsOnStorage = sharedCall(async () =>
     await storage.refusal({ atGlance: true }) ? undefined : await parts.tree.directories(OWN_DIRECTORY)
   );
-  feedMemoryLedger(parts, every, kindsOnStorage);
+  feedMemoryLedger(parts, { directories, log }, every, kindsOnStorage);
   // The other kinds have no signatures to renew, and are cached when they are read.
   for (const objects of parts.kinds.all.filter(({ kind }) => !kind.allowsUnsigned)) {
     const refresh = async (): Promise<void> => {

@@ -54,12 +54,6 @@ export class MemoryLedger {
     this.#now = now;
   }
 
-  /** Whether an administrator has set limits. Only then are starts refused for lack of memory. */
-  get limitsStarts(): boolean {
-    const { memoryReserve, memoryOvercommit } = this.policy.settings();
-    return (memoryReserve ?? memoryOvercommit) !== undefined;
-  }
-
   /** Takes a sample. The figures of the VMs must be from the same one. */
   measure(totalMiB: number, kernel: KernelMemory): void {
     let residentMiB = 0;
@@ -82,11 +76,10 @@ export class MemoryLedger {
 
   /** @param except a VM that is about to be checked, and must not stand in its own way */
   budget(except?: string): MemoryBudget {
-    const { memoryReserve, memoryOvercommit: ratio = 1 } = this.policy.settings();
+    const { memoryOvercommit: ratio = 1 } = this.policy.settings();
     const { availableMiB, mergedMiB, swappedMiB } = this.#kernel;
     const { measuredMiB, residentMiB, pendingMiB, dormantMiB } = this.#sums(except);
-    const reserve = memoryReserve ?? Math.round(RESERVE_SHARE * this.#totalMiB);
-    const forGuestsMiB = this.#totalMiB - (this.#hostUseMiB ?? 0) - reserve;
+    const { reserve, forGuestsMiB } = this.#shares();
     // However high the ratio, a host is full once its guests really use its memory, or are swapped out.
     const usedMiB = Math.min(measuredMiB, Math.max(0, residentMiB - mergedMiB) + swappedMiB);
     const headroom = Math.min(ratio * forGuestsMiB - measuredMiB, ratio * (forGuestsMiB - usedMiB)) -
@@ -99,6 +92,12 @@ export class MemoryLedger {
       dormant: toInt32(dormantMiB),
       available: Math.min(this.#totalMiB, availableMiB + freedMiB),
     };
+  }
+
+  /** The memory of the VMs that count, for each MiB that is there for guests. */
+  presentRatio(): number {
+    const { measuredMiB, pendingMiB } = this.#sums(undefined);
+    return (measuredMiB + pendingMiB) / Math.max(1, this.#shares().forGuestsMiB);
   }
 
   /** Whether a VM is off, and nothing is going to start it. */
@@ -126,6 +125,11 @@ export class MemoryLedger {
   /** Ends {@link expect}, because the VM has stopped or is gone. */
   release(vm: string): void {
     this.#arrivals.delete(vm);
+  }
+
+  #shares(): { readonly reserve: number; readonly forGuestsMiB: number } {
+    const reserve = this.policy.settings().memoryReserve ?? Math.round(RESERVE_SHARE * this.#totalMiB);
+    return { reserve, forGuestsMiB: this.#totalMiB - (this.#hostUseMiB ?? 0) - reserve };
   }
 
   /** `measured` is the memory of guests whose use is known, and `pending` that of the others that count. */

@@ -12,8 +12,8 @@ const NAMED_MAX = 5;
 export type NamedDemand = VmDemand & { readonly name: string; readonly uuid?: string };
 
 /**
- * Reports the VMs that are too large for this host, and memory that is overcommitted. Both are allowed, so
- * they are advice and change no exit code.
+ * Reports the VMs that are too large for this host, and memory that is overcommitted. A lack of hugepages only
+ * keeps a VM from starting, while a lack of memory kills guests.
  */
 export function reportMemoryProblems<Vm extends NamedDemand>(
   health: Health,
@@ -50,7 +50,8 @@ export function reportMemoryProblems<Vm extends NamedDemand>(
         ceilSize(memoryMiB)
       }, so
         stop it or run [virtx vm update ${vm} --memory SIZE]${allow}`;
-      health.report(`overcommitted ${what}`, { code: "host_overcommitted", reason, remedy });
+      const advice = kind === "hp" && { severity: "info" as const };
+      health.report(`overcommitted ${what}`, { code: "host_overcommitted", reason, remedy, ...advice });
     } else health.clear(`overcommitted ${what}`);
   }
 }

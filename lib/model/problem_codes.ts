@@ -217,7 +217,7 @@ export const PROBLEM_CODES = {
   ],
   host_outdated: ["info", "Host needs an upgrade", msg`Upgrade the host; until then, poll its /readyz`],
   host_overcommitted: [
-    "info",
+    "warning",
     "Host memory is overcommitted",
     msg`Stop or shrink VMs, or see [virtx host set --memory-overcommit]`,
   ],

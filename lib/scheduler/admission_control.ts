@@ -120,12 +120,7 @@ export class AdmissionControl {
         const checked = withHostObstacle(verdict, why);
         if (!options.starts) return checked;
         const vm = { uuid: crypto.randomUUID(), name, memoryMiB: memory.total, hugepages: memory.hp };
-        const { refusal, warning } = memoryVerdict(this.#o, vm, false);
-        const warnings = [
-          ...checked.warnings,
-          ...warning ? [{ field: "vmdef.memory.total", message: warning }] : [],
-        ];
-        return withHostObstacle({ ...checked, warnings }, refusal);
+        return withHostObstacle(checked, memoryVerdict(this.#o, vm, false).refusal);
       },
       checkImport: async (options, uuid) =>
         withHostObstacle(

@@ -22,7 +22,7 @@ export interface StartingVm {
 
 /**
  * Checks the memory for a start, and holds it until the result is disposed. Both happen in one step, so that
- * concurrent starts see each other. A host without limits only warns. libvirt checks hugepages itself.
+ * concurrent starts see each other. libvirt checks hugepages itself.
  * @throws VirtxError host_refused
  */
 export function admitMemory(
@@ -54,7 +54,9 @@ export function memoryVerdict(
   if (host === undefined || vm.hugepages) return {};
   const obstacle = memoryObstacle(vm, monitor.withPresentVms(host, vm.uuid).resources);
   if (obstacle === undefined) return {};
-  return monitor.memory.limitsStarts && !ignoresMemory
-    ? { refusal: msg`${obstacle.message} (an administrator can use [virtx vm start --ignore-memory])` }
-    : { warning: `its host may run out of memory (${obstacle.message})` };
+  if (ignoresMemory) return { warning: `its host may run out of memory (${obstacle.message})` };
+  return {
+    refusal: msg`${obstacle.message} (an administrator can use [virtx vm start --ignore-memory], or
+      [virtx host set --memory-overcommit])`,
+  };
 }

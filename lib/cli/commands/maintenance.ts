@@ -40,7 +40,7 @@ export const HOST_MAINTENANCE_COMMANDS: readonly Command[] = [
     description:
       "A VM with the custom field virtx.host-tags only goes to hosts with all of those tags. The VMs " +
       "of a group in virtx.spread are spread over the failure domains. No VM is moved at once: see cluster rebalance.\n\n" +
-      "A host with a memory reserve or an overcommit ratio refuses starts that do not fit; others only warn.",
+      "A host refuses starts that do not fit within its memory reserve and overcommit ratio.",
     arguments: [HOST],
     flags: [
       { name: "tags", value: "<tag,…>", summary: 'Replace all its tags; "" for none' },

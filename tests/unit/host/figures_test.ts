@@ -111,7 +111,7 @@ Deno.test("a VM that can never start reserves nothing, and is reported like an o
   assert.deepEqual(look([{ ...off, name: "web" }, { ...typo, memoryMiB: 9000 }]), [
     -1048,
     0,
-    "info host_overcommitted: host virt1 lacks 1.03 GiB of memory for its VMs, so it takes none by migration " +
+    "warning host_overcommitted: host virt1 lacks 1.03 GiB of memory for its VMs, so it takes none by migration " +
     'or failover; it has VM "typo" (8.79 GiB), VM "web" (2 GiB)',
   ]);
   assert.equal(look([{ ...typo, active: true }])[0], 10000 - 921600); // with enough swap

@@ -4,10 +4,14 @@ import { StartQueue } from "../../../lib/placement/start_queue.ts";
 import { overcommitOf, reserveOf } from "../../../lib/cli/changes/memory_limits.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { admitMemory } from "../../../lib/scheduler/memory_admission.ts";
+import { recordPresentOvercommit } from "../../../lib/scheduler/present_overcommit.ts";
+import type { HostSettings } from "../../../lib/model/cluster/host_settings.ts";
+import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { TempDir } from "../../support/temp_dir.ts";
 import { VmHost } from "../../support/vm_host.ts";
 import * as fc from "fast-check";
 
-Deno.test("starts see each other, and only a host with limits refuses them", async () => {
+Deno.test("starts see each other, and one that does not fit is refused unless it is forced", async () => {
   await using vms = await VmHost.start();
   const { memory } = vms.host.monitor;
   memory.measure(1_000, { availableMiB: 1_000, mergedMiB: 0, swappedMiB: 0 });
@@ -17,16 +21,33 @@ Deno.test("starts see each other, and only a host with limits refuses them", asy
       warn: () => warnings.push(name),
     });
   const first = admit("first");
-  admit("unlimited")?.[Symbol.dispose]();
-  memory.policy = { ...memory.policy, settings: () => ({ memoryReserve: 0 }) };
   assert.throws(() => admit("second"), {
     code: "host_refused",
-    message: /600 MiB needed, 400 MiB available/,
+    message: /600 MiB needed, 390 MiB available/,
   });
   admit("forced", true)?.[Symbol.dispose]();
   first?.[Symbol.dispose]();
   admit("second");
-  assert.deepEqual(warnings, ["unlimited", "forced"]);
+  assert.deepEqual(warnings, ["forced"]);
+});
+
+Deno.test("the ratio that a host has at first is recorded once, and never over a setting", async () => {
+  const recorded = async (ratios: readonly number[], settings: HostSettings = {}) => {
+    await using dir = await TempDir.create();
+    const hostSettings = {
+      change: (_host: string, edit: (now: HostSettings) => HostSettings) =>
+        Promise.resolve(settings = edit(settings)),
+    };
+    for (const ratio of ratios) {
+      const ledger = { presentRatio: () => ratio };
+      await recordPresentOvercommit({ hostUuid: "a", ledger, hostSettings, markPath: dir.at("mark"), log: silentLogger });
+    }
+    return settings;
+  };
+  assert.deepEqual(await recorded([1.53, 3], { tags: ["ssd"] }), { tags: ["ssd"], memoryOvercommit: 1.7 });
+  assert.deepEqual(await recorded([0.9, 3]), {});
+  assert.deepEqual(await recorded([40]), { memoryOvercommit: 10 });
+  assert.deepEqual(await recorded([2], { memoryReserve: 0 }), { memoryReserve: 0 });
 });
 
 Deno.test("a start that may not fit waits for those before it, even if they fail", async () => {
