@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Applies `exposuresOf` to the VMs of this host, with the XML and the QEMU that their guests really have. */
 import type { Health } from "../diagnostics/health.ts";
-import { type DiskJob, type Exposure, exposuresOf, streamExposures } from "../domain_xml/checks/exposure.ts";
+import { type DiskJob, type DomainOnQemu, type Exposure, exposuresOf, streamExposures } from "../domain_xml/checks/exposure.ts";
 import { isStreaming } from "../domain_xml/copies/streams.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
@@ -39,16 +39,19 @@ export async function exposuresOfVm(
   { uuid, xml }: Domain,
   job?: DiskJob,
 ): Promise<readonly Exposure[]> {
-  const hasGuest = startOf(hypervisor, xml) !== undefined;
-  if (hypervisor.driver !== "QEMU" || (job !== undefined && !hasGuest)) return [];
-  const installed = await hypervisor.hypervisorVersion();
-  const live = hasGuest ? await hypervisor.liveXml(uuid) : undefined;
-  const guest = live === undefined
-    ? undefined
-    : { xml: live, qemuVersion: await guestQemuVersion(live) ?? installed };
-  const exposures = exposuresOf({ xml, qemuVersion: installed }, guest, job);
+  if (hypervisor.driver !== "QEMU" || startOf(hypervisor, xml) === undefined) return [];
+  const guest = await guestOnQemu(hypervisor, await hypervisor.liveXml(uuid));
+  const exposures = exposuresOf(guest, job);
   if (job !== undefined || !isStreaming(xml)) return exposures;
   return [...exposures, ...streamExposures(guest, hypervisor.libvirtVersion)];
+}
+
+/** @param xml of a running guest, which keeps the QEMU that it has started with */
+export async function guestOnQemu(
+  hypervisor: Pick<Hypervisor, "hypervisorVersion">,
+  xml: string,
+): Promise<DomainOnQemu> {
+  return { xml, qemuVersion: await guestQemuVersion(xml) ?? await hypervisor.hypervisorVersion() };
 }
 
 /** The warning for a job that can hang or crash a guest. It never keeps the job from running. */

@@ -62,9 +62,10 @@ const DEFECTS = {
     versionNote: "Debian 12 has it, and Debian 13 had it until its package 10.0.11. A build that has the " +
       "first fix without the second loses writes on disks with `detect_zeroes`.",
     consequence: "A cluster stays mapped although it counts as free, so later writes can overwrite it.",
-    handling: "Disks have neither `discard` nor `detect_zeroes` unless you or an imported VM ask for it.",
-    remedy: "If qcow2 disks have `discard=yes`, upgrade QEMU or turn that off. `qemu-img check` finds the " +
-      "damage while the VM is off.",
+    handling: "On these versions, virtxd starts and plugs in qcow2 disks without `discard`, so a trim frees " +
+      "nothing. The definition does not change.",
+    remedy: "Stop and start each VM with `discard=yes` that virsh, or virtxd up to 0.7.0, has started. " +
+      "`qemu-img check` finds the damage while the VM is off.",
     references: ["fixed by b8bfb1478d and 1d47eb6898"],
   },
   qemu_ata_trim_deadlock: {
@@ -82,7 +83,7 @@ const DEFECTS = {
       "calls the guest tainted.",
     remedy:
       "Stop and start each VM with a SATA or IDE disk that virsh, or virtxd up to 0.6.0, has started. " +
-      "If a disk needs `discard`, move it to virtio or upgrade QEMU.",
+      "If a disk needs `discard`, upgrade QEMU.",
     references: ["caused by 7e5cdb345f", 'fixed by "ide: Minimal fix for deadlock between TRIM and drain"'],
   },
   qemu_stream_query: {
@@ -107,9 +108,10 @@ const DEFECTS = {
     consequence: "It takes a virtio-blk disk that has both an I/O thread and an `iops` or `bandwidth` " +
       "limit. Replication and live restores run the same kind of job. Merges and disk moves do not.",
     handling: "On every version, a virtio-blk disk gives up its I/O thread when it gets a limit, or is " +
-      "restored live with one. A running guest keeps the thread until it is stopped.",
-    remedy: "Stop and start a VM after you have limited one of its virtio-blk disks. If virtxd up to 0.5.0 " +
-      "or virsh set the limit, first run `virtx vm modernize`.",
+      "restored live with one. A running guest keeps the thread, so on these versions the disk's first limit " +
+      "waits for the next start.",
+    remedy: "Stop and start each VM with a limited virtio-blk disk that virsh has started, or that got its " +
+      "limit while it ran.",
     references: ["issue 2276", "fixed by 2d19629581"],
   },
   qemu_ide_reset: {

@@ -489,9 +489,9 @@ export const PROBLEM_CODES = {
   ],
   vm_emulated: ["info", "VM runs without KVM", msg`Run [virtx vm modernize], then stop and start the VM`],
   vm_exposed: [
-    "info",
+    "warning",
     "A defect of QEMU endangers the VM",
-    msg`Upgrade QEMU, and then run [virtx vm restart]`,
+    msg`Run [virtx vm restart]`,
   ],
   vm_io_error: [
     "critical",

@@ -14,7 +14,7 @@ export function engineDefectsPage(): string {
     "The versions are upstream's. Distributions backport fixes, and sometimes defects, without changing the " +
     "version, so look for the references in your package's changelog. A guest keeps the QEMU that it " +
     "started with: after an upgrade, migrate it, or stop it and start it.",
-    "If a VM is only safe after a change or a restart, `doctor` and the problem `vm_exposed` name it, with " +
+    "If a guest is only safe after a restart, `doctor` and the problem `vm_exposed` name it, with " +
     "the remedy. A job that can hang or crash such a guest has a warning.",
     table(["Defect", "Versions", "Needs action"], rows),
     ...ids.flatMap(section),

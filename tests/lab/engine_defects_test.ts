@@ -35,7 +35,7 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
       );
       await desk.shows(
         problems("vm_exposed"),
-        /"info".*VM \\"win\\".*qemu_ata_trim_deadlock.*virtx vm restart/,
+        /"warning".*VM \\"win\\".*qemu_ata_trim_deadlock.*virtx vm restart/,
       );
       assert.match(JSON.stringify((await doctor()).advice), /VM \\"win\\" has a defect: it hangs/);
       const warning = /its QEMU has a defect: it hangs if the guest trims/;
@@ -64,17 +64,44 @@ Deno.test("exposed and crashed VMs are problems, and their jobs say so", async (
     },
   );
 
-  await unlessFixed("modernize mends a throttled disk without drift", "qemu_throttled_job", async () => {
+  await unlessFixed("a limited disk never runs with an I/O thread", "qemu_throttled_job", async () => {
     await desk.host.exec(["tee", "/tmp/limited.yaml"], { stdin: LIMITED });
     await desk.must("virtx apply /tmp/limited.yaml --yes");
     const uuid = (await desk.must("virtx vm get limited --state -o 'template={uuid}'")).trim();
     // This is how 0.5.0 has defined it.
     const threaded = `s#<vcpu #<iothreads>1</iothreads>&#; s#type='qcow2'#& iothread='1'#`;
     await desk.must(`virsh dumpxml ${uuid} | sed "${threaded}" | virsh define /dev/stdin`);
-    await desk.shows(problems("vm_exposed"), /limited.*qemu_throttled_job.*virtx vm modernize/);
-    assert.match(await output("virtx vm modernize limited"), /I\/O thread/);
-    await desk.shows(problems("vm_exposed"), /^none/);
+    await desk.shows(`virtx vm modernize limited --dry-run 2>&1`, /I\/O thread/);
+    await desk.must("virtx vm start limited");
+    assert.doesNotMatch(await desk.must(`virsh dumpxml ${uuid}`), /iothread='1'/);
+    await desk.must("virtx vm kill limited --yes && virtx vm modernize limited");
     await desk.must("virtx apply /tmp/limited.yaml --dry-run"); // it exits with 2 for a difference
+
+    const free = (await desk.must(`virtx vm create --name free ${FLAGS} --disk size=8MiB --start`)).trim();
+    const limit = "virtx vm update free --disk /vms/ds/free/disk0.qcow2,iops=100";
+    assert.match(await output(limit), /at its next start: change the limits .* could crash/);
+    assert.doesNotMatch(await desk.must(`virsh dumpxml ${free}`), /iops_sec/);
+    await desk.must("virtx vm restart free --force");
+    assert.match(await desk.must(`virsh dumpxml ${free}`), /<total_iops_sec>100</);
+    await desk.must("virtx vm kill free --yes");
+  });
+
+  await unlessFixed("discards reach raw disks, but no qcow2 disk", "qemu_qcow2_discard_race", async () => {
+    const disk = (file: string) => `--disk path=/vms/ds/${file},size=8MiB,man=managed,discard=yes`;
+    const uuid = (await desk.must(`virtx vm create --name thin ${FLAGS} ${disk("a.qcow2")} ${disk("b.raw")}`))
+      .trim();
+    const discarding = async (flags = "") =>
+      [...(await desk.must(`virsh dumpxml ${uuid} ${flags}`)).matchAll(/type='(\w+)'.*discard='unmap'/g)]
+        .map(([, format]) => format);
+    assert.match(await output("virtx vm start thin"), /its qcow2 disks do not discard/);
+    await desk.must(`virtx vm update thin ${disk("c.qcow2")} --apply now-or-refuse`);
+    assert.deepEqual(await discarding(), ["raw"]);
+    assert.deepEqual(await discarding("--inactive"), ["qcow2", "raw", "qcow2"]);
+    assert.doesNotMatch(await output("virtx vm get thin"), /discarding/);
+    await desk.must(`virtx vm kill thin --yes && virsh start ${uuid}`);
+    await desk.shows(problems("vm_exposed"), /"warning".*thin.*qemu_qcow2_discard_race.*virtx vm restart/);
+    await desk.must("virtx vm kill thin --yes");
+    await desk.shows(problems("vm_exposed"), /^none/);
   });
 
   const uuid = (await desk.must(`virtx vm create --name db ${FLAGS} --disk size=64MiB,prov=thin`)).trim();

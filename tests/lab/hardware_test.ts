@@ -34,7 +34,7 @@ Deno.test(
     await using guest = await ServingGuest.start(
       one,
       "--cpu-pin 0 --cpu-features +aes,-rdrand --video vga --serial-ports 2 --smbios serial=S,1 --smbios oem=x " +
-        "--disk size=8MiB,cache=writethrough,detect_zeroes=yes,discard=yes,iothread=no --map data",
+        "--disk path=/vms/ds/data.raw,man=managed,size=8MiB,cache=writethrough,detect_zeroes=yes,discard=yes,iothread=no --map data",
     );
     const mount = "mkdir -p /data; mount -t virtiofs data /data 2> /dev/null; cat /data/host";
 

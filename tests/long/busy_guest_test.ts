@@ -53,6 +53,7 @@ Deno.test("a copy that cannot catch up names the limit to set", async (t) => {
     const db = await NumberingGuest.create(one, "db", {
       disk: `${LOCAL_POOL}/db.qcow2`,
       sizeMiB: 8_192,
+      settings: ",iothread=no", // with a thread, some QEMUs only get the limit at their next start
     });
     // So much data that the copy is slowed down before it ends.
     await one.must(`qemu-io -t unsafe -c 'write -q 4G 48M' ${db.top}`);

@@ -30,6 +30,8 @@ export interface Difference extends PendingChange {
   readonly isRemoval?: boolean;
   /** Set for what a guest gets at once even if it is paused, or the rest waits for its next start. */
   readonly isUrgent?: boolean;
+  /** Set if it gives a disk with an I/O thread its first limit. */
+  readonly throttlesThread?: boolean;
   /** The disk that the guest gets or loses. */
   readonly path?: string;
   /** Set for what only follows from other differences, and means nothing to users. */

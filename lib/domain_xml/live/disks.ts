@@ -5,6 +5,7 @@ import { DiskBus, DiskDevice } from "../../model/enums.ts";
 import { IMAGES_ROOT } from "../../model/paths.ts";
 import { allDisks, type Disk } from "../../model/vm.ts";
 import { targetOf } from "../devices/disks.ts";
+import { isDiscardSuppressed } from "../devices/image_discard.ts";
 import { threadIds } from "../edit/edit_disks.ts";
 import {
   attribute,
@@ -145,7 +146,8 @@ export function* changedDisk(
     const what = path === "" ? `eject "${live.disk.path}"` : `insert "${path}"`;
     yield { key, field, what, remedy: [changeMedium(live.node, node)], ...path !== "" && { path } };
   }
-  if (path !== "" && (live.disk.discard !== disk.discard || live.disk.serial !== disk.serial)) {
+  const hasOtherDiscard = live.disk.discard !== disk.discard && !isDiscardSuppressed(live.node);
+  if (path !== "" && (hasOtherDiscard || live.disk.serial !== disk.serial)) {
     const what = `change the serial number or the discarding of "${path}"`;
     yield { key: `settings of ${key}`, field, what, remedy: AT_START };
   }
@@ -154,7 +156,7 @@ export function* changedDisk(
     yield { key: `access to ${key}`, field, what, remedy: AT_START };
   }
   const hasThread = (of: XmlElement) => attribute(child(of, "driver"), "iothread") !== undefined;
-  // Limits change at once. The I/O thread that comes or goes with them waits for the next start.
+  // The I/O thread that comes or goes with a limit waits for the next start.
   const followsLimits = disk.iothread !== false && (isThrottled(live.disk) || isThrottled(disk));
   const isRetuned = live.disk.cache !== disk.cache || live.disk.detect_zeroes !== disk.detect_zeroes ||
     (live.disk.bus === disk.bus && !followsLimits && hasThread(live.node) !== hasThread(node));
@@ -169,7 +171,9 @@ export function* changedDisk(
     return;
   }
   const remedy = [{ kind: "limits", disk: targetOf(live.node), iops, bandwidth }] as const;
-  yield { key: `limits of ${key}`, field, what: `change the limits of "${path}"`, remedy };
+  const throttling = hasThread(live.node) && isThrottled(disk) && !isThrottled(live.disk) &&
+    { throttlesThread: true };
+  yield { key: `limits of ${key}`, field, what: `change the limits of "${path}"`, remedy, ...throttling };
 }
 
 /** libvirt refuses any other difference from the drive that the guest has. */

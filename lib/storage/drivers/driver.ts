@@ -66,6 +66,8 @@ export interface ResizeMode extends Mode {
 export type NewDisk = Disk & {
   readonly staged?: MeasuredContent;
   readonly isMirror?: boolean;
+  /** Whether that mirror discards the holes of its source, instead of writing zeros. */
+  readonly skipsHoles?: boolean | undefined;
   readonly fileCopy?: ExactCopy;
   /** Set if it begins as an empty overlay on its content. */
   readonly streamed?: { readonly vm: string; readonly stream: DiskStream };

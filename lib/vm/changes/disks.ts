@@ -152,10 +152,10 @@ export async function planDisks(
 }
 
 /** The space of a copy. A full mirror also writes the holes as zeros, unless a raw disk discards them. */
-function spaceOf({ path, isMirror, discard }: NewDisk, { bytes, physicalMiB }: MeasuredContent): number {
+function spaceOf({ path, isMirror, skipsHoles }: NewDisk, { bytes, physicalMiB }: MeasuredContent): number {
   if (!isMirror || !diskRef(path).inFilePool) return physicalMiB;
   if (path.endsWith(".qcow2")) return physicalMiB + tablesMiB(toMiB(bytes));
-  return discard ? physicalMiB : toMiB(bytes);
+  return skipsHoles ? physicalMiB : toMiB(bytes);
 }
 
 function whyNotLarger(disk: Disk, isAttached: boolean): MessageLike {

@@ -1,11 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
+import { withoutImageDiscard } from "../../domain_xml/devices/image_discard.ts";
 import { type Difference, isLive, type LiveAction } from "../../domain_xml/live/difference.ts";
 import { MEMORY } from "../../domain_xml/live/memory.ts";
 import { differingKeys, guestMemory, hasEnded, planEdit } from "../../domain_xml/live/plan.ts";
 import { readHardware } from "../../host/definition.ts";
+import { guestOnQemu } from "../../host/exposed_vms.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
+import { type DefectId, hasDefect } from "../../model/engine_defects.ts";
 import { VirtxError } from "../../model/error.ts";
 import { delay } from "../../std/delay.ts";
 import type { FaultHook } from "../../std/fault.ts";
@@ -20,10 +23,11 @@ const REMOVAL_MS = 30_000, MEMORY_MS = 10_000;
 const LOOK_MS = 250;
 /** libvirt has no error code for it. */
 const LOCKED_TRAY = /waiting to open tray|is locked and force was not specified/;
+const THROTTLED_THREAD = "its QEMU could crash while the disk has both a limit and an I/O thread";
 
 /** Dependencies of {@link GuestSteps}. Fault point: `update.guest_changed`, after each step. */
 export interface GuestStepsOptions {
-  readonly hypervisor: Pick<Hypervisor, "liveXml" | "changeGuest">;
+  readonly hypervisor: Pick<Hypervisor, "liveXml" | "changeGuest" | "driver" | "hypervisorVersion">;
   readonly monitor: Pick<HostMonitor, "uuid">;
   readonly inventory: Pick<Inventory, "host">;
   readonly storage: Pick<Storage, "disks">;
@@ -48,9 +52,16 @@ export class GuestSteps {
   /** See {@link planEdit}. The steps are for the guest as it is now. */
   async plan(before: string, after: string): Promise<readonly Difference[]> {
     const live = await this.#o.hypervisor.liveXml(this.#uuid);
-    return planEdit(live, before, after).map((step) => {
+    // A disk is plugged in as a start would give it to the guest.
+    const steps = after.includes("unmap") && await this.#hasDefect(live, "qemu_qcow2_discard_race")
+      ? planEdit(live, withoutImageDiscard(before), withoutImageDiscard(after))
+      : planEdit(live, before, after);
+    const isFragile = steps.some(({ throttlesThread }) => throttlesThread) &&
+      await this.#hasDefect(live, "qemu_throttled_job");
+    return steps.map((step) => {
       if (!isLive(step.remedy) || step.remedy.length === 0 || step.isUrgent) return step;
-      const why = this.#why ?? (step.key === MEMORY ? this.#lackOfMemory(live, after) : undefined);
+      const danger = isFragile && step.throttlesThread ? THROTTLED_THREAD : undefined;
+      const why = this.#why ?? danger ?? (step.key === MEMORY ? this.#lackOfMemory(live, after) : undefined);
       return why === undefined ? step : { ...step, remedy: why };
     });
   }
@@ -100,6 +111,11 @@ export class GuestSteps {
     if (await this.#until(MEMORY_MS, (live) => guestMemory(live) === mib)) return undefined;
     return `the guest was asked to go to ${formatSize(mib)}, and has not yet; ` +
       "it needs the drivers of the balloon and of virtio-mem";
+  }
+
+  async #hasDefect(live: string, defect: DefectId): Promise<boolean> {
+    const { hypervisor } = this.#o;
+    return hypervisor.driver === "QEMU" && hasDefect(defect, (await guestOnQemu(hypervisor, live)).qemuVersion);
   }
 
   async #act(action: LiveAction): Promise<void> {

@@ -8,6 +8,8 @@ import {
   mirrorTo,
   mirrorXml,
 } from "../../domain_xml/checks/disk_files.ts";
+import { readMachine } from "../../domain_xml/live/difference.ts";
+import { disksOf } from "../../domain_xml/live/disks.ts";
 import { guestTarget, planEdit } from "../../domain_xml/live/plan.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import { Runstate } from "../../model/enums.ts";
@@ -106,9 +108,11 @@ export class LiveMove {
     // The check of the free space has to know what a full mirror writes.
     const isFull = layersOver(live, source).length === 0 && !movedStream(domain.xml, disk) &&
       holesTakeSpace(disk.path, await o.hypervisor.hypervisorVersion());
+    // The mirror discards as the guest's disk does, whatever the definition says.
+    const discard = disksOf(readMachine(live)).get(`disk ${source}`)?.disk.discard;
     const [osdisk = def.osdisk, ...disks] = allDisks(def)
-      .map((one): NewDisk => one === disk && isFull ? { ...one, isMirror: true } : one);
-    return new LiveMove(o, domain, { ...def, osdisk, disks }, disk, target ?? "");
+      .map((one): NewDisk => one === disk && isFull ? { ...one, isMirror: true, skipsHoles: discard } : one);
+    return new LiveMove(o, domain, { ...def, osdisk, disks }, { ...disk, discard }, target ?? "");
   }
 
   /** See GuestEdit.preview. */

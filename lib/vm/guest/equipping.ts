@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { discards, disksOfferingTrim, withoutTrim } from "../../domain_xml/devices/ata_trim.ts";
+import { precautionsFor } from "../../domain_xml/checks/exposure.ts";
 import { withSerialLog } from "../../domain_xml/devices/character_devices.ts";
 import { withOwnScreenClosed } from "../../domain_xml/devices/screens.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { readXml } from "../../domain_xml/xml/read.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
-import { hasDefect } from "../../model/engine_defects.ts";
 import { VirtxError } from "../../model/error.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
 import { serialLogPath } from "../../model/paths.ts";
@@ -76,17 +74,10 @@ export async function avoidDefects(
   control: Pick<OperationControl, "warn">,
 ): Promise<Adapt | undefined> {
   if (hypervisor.driver !== "QEMU") return undefined;
-  const disks = disksOfferingTrim(readXml(xml, "domain"));
-  if (disks.length === 0) return undefined;
-  if (!hasDefect("qemu_ata_trim_deadlock", await hypervisor.hypervisorVersion())) return undefined;
-  if ((await hypervisor.kept(uuid)).managedSave) return undefined;
-  if (disks.some(discards)) {
-    control.warn(
-      msg`its SATA and IDE disks do not discard, because a TRIM can hang this host's QEMU; put them on
-      virtio, or upgrade QEMU`,
-    );
-  }
-  return withoutTrim;
+  const precautions = precautionsFor({ xml, qemuVersion: await hypervisor.hypervisorVersion() });
+  if (precautions.length === 0 || (await hypervisor.kept(uuid)).managedSave) return undefined;
+  for (const { warning } of precautions) if (warning) control.warn(warning);
+  return adaptingAll(...precautions.map(({ avoid }) => avoid));
 }
 
 /** Applies those that are given, one after the other. Undefined if none is. */

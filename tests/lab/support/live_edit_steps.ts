@@ -26,7 +26,8 @@ export async function editGuest(step: ReturnType<typeof dependentSteps>, guest: 
 
   await step("disks are added, enlarged, limited and removed", async () => {
     const scsi = "/vms/ds/web1/scsi.raw";
-    await update(`--disk ${DATA},size=8MiB --disk ${scsi},size=4MiB,bus=virtio-scsi`);
+    // With an I/O thread, some QEMUs would only get the limit at their next start.
+    await update(`--disk ${DATA},size=8MiB,iothread=no --disk ${scsi},size=4MiB,bus=virtio-scsi`);
     await guest.shows("cat /sys/block/vdb/size /sys/block/sd?/size", /^16384 8192$/);
     await guest.run("echo precious > /dev/vdb; sync");
     await update(`--disk ${DATA},size=16MiB,iops=500,bandwidth=10MiB`);

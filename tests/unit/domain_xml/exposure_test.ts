@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { exposuresOf, streamExposures } from "../../../lib/domain_xml/checks/exposure.ts";
+import { exposuresOf, precautionsFor, streamExposures } from "../../../lib/domain_xml/checks/exposure.ts";
 import { reachesOut } from "../../../lib/domain_xml/checks/trust.ts";
 import { withoutTrim } from "../../../lib/domain_xml/devices/ata_trim.ts";
-import { withoutScsiThreads, withoutThrottledThreads } from "../../../lib/domain_xml/threadless.ts";
+import { withoutScsiThreads } from "../../../lib/domain_xml/threadless.ts";
 import { beyondFence } from "../../../lib/features/ha/server/fence/pool_reach.ts";
 import { versionNumber } from "../../../lib/model/version_number.ts";
 
@@ -25,11 +25,8 @@ function verdict(...parameters: Parameters<typeof exposuresOf>): string {
 Deno.test("a guest that is offered TRIM on SATA or IDE is exposed until it is restarted", () => {
   const exposed = "qemu_ata_trim_deadlock: run virtx vm restart";
   for (const xml of [domain(SATA), domain(FOREIGN_IDE)]) {
-    assert.equal(verdict(on("7.2.22", xml), on("7.2.22", xml)), exposed);
-    assert.equal(verdict(on("10.0.11", xml), on("10.0.2", xml)), exposed, "it still runs the old QEMU");
-    assert.equal(verdict(on("10.0.11", xml), on("10.0.11", xml)), "");
-    assert.equal(verdict(on("7.2.22", xml), on("7.2.22", withoutTrim(xml))), "");
-    assert.equal(verdict(on("7.2.22", xml), undefined), "", "its next start is safe");
+    assert.equal(verdict(on("7.2.22", xml)), exposed);
+    assert.equal(verdict(on("10.0.11", xml)), "");
   }
   const unchanged = [
     disk("sata", { device: "cdrom" }),
@@ -68,31 +65,31 @@ Deno.test("a guest without TRIM is trusted and can be fenced, but no other overr
   }
 });
 
-Deno.test("a throttled disk with an I/O thread needs modernize, and its guest a restart", () => {
-  const modernized = withoutThrottledThreads(THROTTLED);
-  const before = on("7.2.22", THROTTLED);
-  const after = on("7.2.22", modernized);
-  assert.equal(verdict(before, undefined), "qemu_throttled_job: run virtx vm modernize");
-  assert.equal(
-    verdict(before, before),
-    "qemu_throttled_job: run virtx vm modernize, and then virtx vm restart",
-  );
-  assert.equal(verdict(after, before), "qemu_throttled_job: run virtx vm restart");
-  assert.equal(verdict(after, after), "");
-  assert.equal(verdict(on("8.1.0", THROTTLED), undefined), "");
+Deno.test("a start avoids each defect of its QEMU, and names what that costs", () => {
+  const discarding = (bus: string) => disk(bus, { driver: "discard='unmap'" });
+  const cases = [
+    [domain(SATA), []],
+    [THROTTLED, []],
+    [domain(discarding("virtio")), [/^its qcow2 disks do not discard/]],
+    [domain(discarding("sata")), [/^its SATA and IDE disks do not discard/, /^its qcow2 disks/]],
+  ] as const;
+  for (const [xml, costs] of cases) {
+    assert.match(verdict(on("7.2.22", xml)), /run virtx vm restart$/);
+    const precautions = precautionsFor(on("7.2.22", xml));
+    assert.equal(verdict(on("7.2.22", precautions.reduce((safer, { avoid }) => avoid(safer), xml))), "");
+    const warnings = precautions.flatMap(({ warning }) => warning?.text ?? []);
+    assert.equal(warnings.length, costs.length);
+    for (const [at, cost] of costs.entries()) assert.match(warnings[at] ?? "", cost);
+    assert.deepEqual(precautionsFor(on("10.0.11", xml)), []);
+  }
+  assert.deepEqual(precautionsFor(on("7.2.22", domain(discarding("virtio").replace("qcow2", "raw")))), []);
 });
 
-Deno.test("a job only counts the defects that it triggers in a running guest", () => {
+Deno.test("a job only counts the defects that it triggers", () => {
   const throttled = on("7.2.22", THROTTLED);
-  const discarding = on("7.2.22", domain(disk("virtio", { driver: "discard='unmap'" })));
-  assert.match(verdict(throttled, throttled, "backup"), /^qemu_throttled_job/);
-  assert.equal(verdict(throttled, throttled, "drain"), "");
-  assert.equal(verdict(throttled, undefined, "backup"), "");
-  assert.match(
-    verdict(discarding, discarding),
-    /^qemu_qcow2_discard_race: upgrade QEMU, or turn discard off/,
-  );
-  assert.equal(verdict(discarding, discarding, "backup"), "");
+  assert.match(verdict(throttled, "backup"), /^qemu_throttled_job/);
+  assert.equal(verdict(throttled, "drain"), "");
+  assert.equal(verdict(on("7.2.22", domain(disk("virtio", { driver: "discard='unmap'" }))), "backup"), "");
 });
 
 Deno.test("withoutScsiThreads only takes the thread from the controllers of the named disks", () => {
@@ -105,10 +102,9 @@ Deno.test("withoutScsiThreads only takes the thread from the controllers of the 
 });
 
 Deno.test("a guest whose disk is being filled is exposed if its libvirt ignores the block of statistics", () => {
-  const defects = (qemu: string | undefined, libvirt: string) =>
-    streamExposures(qemu ? on(qemu, domain()) : undefined, versionNumber(libvirt)).map((one) => one.defect);
+  const defects = (qemu: string, libvirt: string) =>
+    streamExposures(on(qemu, domain()), versionNumber(libvirt)).map((one) => one.defect);
   assert.deepEqual(defects("10.2.1", "12.0"), ["qemu_stream_query"]);
   assert.deepEqual(defects("10.0.2", "11.3"), []);
   assert.deepEqual(defects("10.2.2", "12.0"), []);
-  assert.deepEqual(defects(undefined, "12.0"), []);
 });
