@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requireNoStream } from "../../domain_xml/copies/streams.ts";
-import { type Message, messageAt, safe } from "../../model/message.ts";
+import { VirtxError } from "../../model/error.ts";
+import { joined, type Message, messageAt, msg, safe } from "../../model/message.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Mode } from "../../model/dry_run.ts";
@@ -104,6 +106,15 @@ export async function planDelete(
     ])
     : new Map();
   if (!now) await requireTrash(o, uuid, "delete", removal, mode);
+  const destroyed = now || o.storage.trash.graceMs === 0 ? [] : destroyedAtOnce([...remove.keys()]);
+  // apply has shown these losses in its plan, and a VM that leaves for a remote has a copy there.
+  if (destroyed.length > 0 && !pruned && alsoDisks === undefined) {
+    throw new VirtxError(
+      "conflict",
+      msg`Cannot ${o.vms.what(uuid, "delete")}: ${joined(destroyed, ", ")}; keep the disks, or delete them
+        permanently (--now)`,
+    );
+  }
 
   const wipes = wipe && deletionWipes(uuid, { def, xml }, wipe, wiperate);
   // A guest has its LUNs open, and holds their leases.
@@ -139,7 +150,7 @@ export async function planDelete(
   };
   const warnings = [
     ...deviations,
-    ...warningsAbout("vm", [merged.warning && safe(merged.warning), ...losses]),
+    ...warningsAbout("vm", [merged.warning && safe(merged.warning), ...destroyed, ...losses]),
   ];
   // A switchover names its losses by a comparison with the remote.
   const effects = options.hasMoved
@@ -185,6 +196,11 @@ async function removableRetained(
   const paths = deletedRetained(xml, isAll);
   const users = paths.length > 0 ? await owners.users(paths, uuid, "any") : undefined;
   return paths.filter((path) => !users?.has(path));
+}
+
+function destroyedAtOnce(paths: readonly string[]): readonly Message[] {
+  return paths.filter((path) => supports(path, "destroy"))
+    .map((path) => msg`volume "${path}" cannot be restored, as its pool has no trash`);
 }
 
 /** The file with the VM's UEFI variables, if it is on shared storage and belongs to the VM. */

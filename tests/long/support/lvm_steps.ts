@@ -77,6 +77,6 @@ export async function restoreAndUndo(vm: Subject): Promise<void> {
 export async function deleteForGood(vm: Subject, hosts: KernelHosts): Promise<void> {
   const { size } = await volumesOn(hosts);
   await vm.setRunning(false);
-  await vm.virtx("vm delete VM --storage --yes");
+  await vm.virtx("vm delete VM --storage --now --yes");
   assert.equal((await volumesOn(hosts)).size, size - vm.content.length);
 }

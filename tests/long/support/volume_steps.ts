@@ -220,7 +220,7 @@ export const ACTIVE_VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) =
     assert.match(await two.guest.must("ls /vms/lock"), lease);
     await two.virtx("vm update pair --remove-disk /dev/virtxd.san/pair.disk1 --storage");
     assert.doesNotMatch(await two.guest.must("ls /vms/lock"), lease);
-    await two.virtx("vm delete pair --storage --yes");
+    await two.virtx("vm delete pair --storage --now --yes");
     await two.guest.must("dmsetup remove --retry mpatha");
   },
 };
@@ -243,14 +243,15 @@ export const POOL_CHANGE_STEPS: Readonly<Record<string, (hosts: KernelHosts) => 
   },
 
   async "a volume goes with its VM, or stays until it is deleted"({ one, two }) {
-    await one.refuses("vm delete a --storage --wipe zero --yes", /volumes are not wiped/);
-    await one.virtx("vm delete a --storage --yes");
+    await one.refuses("vm delete a --storage --now --wipe zero --yes", /volumes are not wiped/);
+    await one.refuses("vm delete a --storage --yes", /its pool has no trash; .*--now/);
+    await one.virtx("vm delete a --storage --now --yes");
     await two.virtx("vm delete b --yes");
     const onKept = create("b", 3, one).replace("pool=san", "path=/dev/virtxd.san/b.disk0");
     await one.refuses(onKept, /it already exists/);
     await one.virtx(create("b", 3, one));
     assert.equal(await volumes(one), "b.disk0,b.disk1,web.disk0");
-    await one.virtx("vm delete b --storage --yes");
+    await one.virtx("vm delete b --storage --now --yes");
     await one.refuses("storage forget san", /VMs have disks there: web/);
     await one.dryRun(`DELETE ${POOL}/volumes?name=b.disk0`);
     assert.equal(await volumes(one), "b.disk0,web.disk0");
@@ -266,7 +267,7 @@ export const POOL_CHANGE_STEPS: Readonly<Record<string, (hosts: KernelHosts) => 
     }
     await killAt(one, "boot.volumes_active", "vm start web");
     assert.equal(await active(one), "");
-    await killAt(one, "volume.leased", "vm delete web --storage --yes");
+    await killAt(one, "volume.leased", "vm delete web --storage --now --yes");
     assert.equal(await volumes(two), "");
     await hosts.agreed();
   },
@@ -287,7 +288,7 @@ export const POOL_CHANGE_STEPS: Readonly<Record<string, (hosts: KernelHosts) => 
     assert.equal((await disk.writtenSince(before, PATIENCE_MS)).starts, 2);
     await one.shows("vm list", /last .*running.*virt1|last .*virt1.*running/);
     await one.virtx("vm kill last --yes");
-    await one.virtx("vm delete last --storage --yes");
+    await one.virtx("vm delete last --storage --now --yes");
   },
 
   async "a pool that is forgotten is an ordinary LUN again"({ one, directory }) {

@@ -15,7 +15,6 @@ import {
   ownsStorage,
   type StopOptions,
 } from "../../../model/vm.ts";
-import { isVolume } from "../../../model/storage/volume.ts";
 import { isWipedWithVm } from "../../../model/wipe.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { doEach } from "../../changes/bulk.ts";
@@ -87,13 +86,10 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
         await deletionWarning(cluster, uuid, { deletestorage, now }),
     );
   }
-  // The trash does not keep volumes, and a VM that could not be read may have some.
-  const hasVolumes = deletestorage &&
-    vms.some(({ uuid }) => fates.get(uuid)?.deleteddisks.some(isVolume) ?? true);
   const keptHours = now ? 0 : Math.min(...hours.values());
   const question = `${stop ? "Stop and delete" : "Delete"} ${nameList(vms)}${
     deletestorage ? disksOf(vms, keptHours) : ""
-  }${hasVolumes && keptHours > 0 ? ", except for volumes" : ""}${
+  }${
     wipe === undefined ? "" : ", and wipe the LUNs permanently"
   }?`;
   if (!await confirm(context, question, yes)) return ExitCode.refused;

@@ -176,7 +176,7 @@ export class Launcher {
   ): Promise<void> {
     const hasOnlyNewDisks = allDisks(vmdef).filter(ownsStorage).every(isProvisioned);
     const isDeleted = hasOnlyNewDisks &&
-      !(await orRefusal(this.api.vms.delete(vm, { deletestorage: true })) instanceof VirtxError);
+      !(await orRefusal(this.api.vms.delete(vm, { deletestorage: true, now: true })) instanceof VirtxError);
     if (isDeleted) {
       throw new VirtxError(failure.code, msg`${failure.detail}; the new VM was deleted`, { cause: failure });
     }

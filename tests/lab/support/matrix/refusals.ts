@@ -55,7 +55,7 @@ const REFUSALS: readonly Refusal[] = [
     job: "Delete and undelete",
     kinds: ["LVM"],
     state: "stopped",
-    reason: "LVM has no trash: deleting works, and is final",
+    reason: "LVM has no trash, so deleting needs `--now`",
     instead: "Delete the VM without `--storage`",
     message: /trash/,
   },

@@ -14,6 +14,8 @@ import { delay } from "../../../../std/delay.ts";
 import type { FaultHook } from "../../../../std/fault.ts";
 import { toMiB } from "../../../../storage/image.ts";
 import { SHUTDOWN_TIMEOUT_S } from "../../model/plan.ts";
+import { isVolume } from "../../../../model/storage/volume.ts";
+import { allDisks } from "../../../../model/vm.ts";
 import type { Entry, Plan } from "../../schema/plans.ts";
 import { startsHere } from "./check.ts";
 import { type Destination, planCreation } from "./creation.ts";
@@ -226,7 +228,11 @@ export class Cutover {
     }
     // The deletion fails if it runs. After a crash it may have run unrecorded, so the trash keeps its disks.
     const now = !this.isResumed || step === "copying";
-    if (vm) await asRoot.call("DELETE /vms/{uuid}", { uuid: vm.uuid, body: { deletestorage: true, now } });
+    if (vm) {
+      // The trash takes no volumes, so those stay in their pool.
+      const deletestorage = now || !allDisks(vm.def).some(({ path }) => isVolume(path));
+      await asRoot.call("DELETE /vms/{uuid}", { uuid: vm.uuid, body: { deletestorage, now } });
+    }
     await controls?.restoreNics(nics);
     await fault("import.reconnected");
     if (wasRunning && controls) await this.#powerOn(controls);
