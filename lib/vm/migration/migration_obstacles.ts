@@ -2,7 +2,7 @@
 import type { Host } from "../../model/cluster/host.ts";
 import { loadWith, usageOf } from "../../placement/ranking.ts";
 import type { MigrationObstacle, MigrationVerdict } from "../../model/vm.ts";
-import { type MessageLike, msg, withFields } from "../../model/message.ts";
+import { type MessageLike, msg, safe, withFields } from "../../model/message.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
 import { memoryObstacle, residentObstacle } from "../../placement/memory.ts";
 import { coded } from "../../model/message_codes.ts";
@@ -51,7 +51,7 @@ export const OBSTACLES = {
   settings: "its libvirt is older, and drops settings that the guest can do without (soft)",
   object: "its libvirt lacks a secret, network filter or storage pool that the VM needs",
   vcpus: "more virtual CPUs than the machine type has there",
-  cpu: "its CPU lacks what the guest has been shown",
+  cpu: "its CPU lacks what the guest has been shown, or is from another vendor",
   memory: "too little memory (soft with ignore_memory)",
   hugepages: "too few hugepages",
   equipment: "it lacks pinned CPUs, a CPU feature, pages of 1 GiB, a mapping or a secret, or does not report",
@@ -87,6 +87,22 @@ export class Obstacles {
   warn(code: ObstacleCode, message: MessageLike): void {
     this.found.push({ code, ...withFields("message", message), soft: true });
   }
+}
+
+/**
+ * Why a guest must not move to a CPU of another vendor, if it would. Its kernel has adapted to this one, whatever
+ * CPU model it was shown.
+ */
+export function vendorChange(
+  { live, domainType }: Pick<TargetCheck, "live" | "domainType">,
+  source: Host | undefined,
+  target: Host,
+): MessageLike | undefined {
+  const from = source?.def.cpuarch.vendor;
+  const to = target.def.cpuarch.vendor;
+  if (!live || domainType !== "kvm" || !from || !to || from === to) return undefined;
+  return msg`its CPU is from ${safe(to)}, and the guest has booted on one from ${safe(from)}; move the VM while
+    it is off`;
 }
 
 /**

@@ -12,7 +12,7 @@ import { needText } from "../../model/definition/needs.ts";
 import { compareVerdicts, overload, refusalMessage } from "../../placement/ranking.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
-import type { ObstacleCode } from "./migration_obstacles.ts";
+import { type ObstacleCode, vendorChange } from "./migration_obstacles.ts";
 import type { MigrationPeers } from "../interfaces/migration_peers.ts";
 import type { LunFences } from "../luns/lun_fences.ts";
 import type { LunHosts } from "../luns/lun_hosts.ts";
@@ -197,6 +197,8 @@ export class MigrationPlanner {
     }
     const away = virtxdAway(known.conditions);
     if (away) return refused("away", away.reason);
+    const otherVendor = vendorChange(check, inventory.host(monitor.uuid), known);
+    if (otherVendor) return refused("cpu", otherVendor);
     const limitMs = check.follows ? ACTIVATION_TIMEOUT_MS : CHECK_TIMEOUT_MS;
     const limit = AbortSignal.timeout(limitMs);
     try {

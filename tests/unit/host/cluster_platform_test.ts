@@ -53,6 +53,9 @@ Deno.test("each host finds the same best CPU model and machine type", async () =
       [model, removed, extra, machines, skipped.length],
       ["Haswell", [], ["ssbd"], ["pc-i440fx-7.2"], 1],
     );
+    const asked = { ...SMALL_VMDEF, cpudef: { ...SMALL_VMDEF.cpudef, model: "cluster" } };
+    assert.deepEqual((await platform.resolve(asked)).cpu_features, ["+ssbd"]);
+    assert.deepEqual((await platform.resolve({ ...asked, cpu_features: ["-ssbd"] })).cpu_features, ["-ssbd"]);
   }
 
   const aged = { ...OLD, clusterMachines: new Set(["pc-i440fx-6.2"]) };

@@ -12,7 +12,7 @@ import { ClusterObjects } from "../../../../lib/registry/cluster_objects.ts";
 import { HOST_SETTINGS } from "../../../../lib/registry/host_settings.ts";
 import { TargetChecker, type TargetCheckerOptions } from "../../../../lib/vm/migration/migration_check.ts";
 import { parseTargetCheck, type TargetCheck } from "../../../../lib/wire/migrations.ts";
-import { OBSTACLES } from "../../../../lib/vm/migration/migration_obstacles.ts";
+import { OBSTACLES, vendorChange } from "../../../../lib/vm/migration/migration_obstacles.ts";
 import { fixture } from "../../../support/fixtures.ts";
 import { diskAt, SharedStorage } from "../../../support/shared_storage.ts";
 import { hostEntry, numberedUuid } from "../../../support/vm_info.ts";
@@ -623,4 +623,17 @@ Deno.test("an older libvirt tells which settings of a VM it would drop", async (
   );
   assert.match(await check(12_008_000, "os/future"), /^lacking,it needs .*: os\/future$/);
   assert.equal(await check(9_000_000, "os/future"), "");
+});
+
+Deno.test("a guest under KVM only changes the vendor of its CPU while it is off", () => {
+  const host = (vendor: string) => {
+    const entry = hostEntry({});
+    return { ...entry, def: { ...entry.def, cpuarch: { arch: "x86_64", vendor } } };
+  };
+  const obstacle = (live: boolean, domainType: string, vendor: string) =>
+    vendorChange({ live, domainType }, host("Intel"), host(vendor));
+  assert.match(String(obstacle(true, "kvm", "AMD")), /its CPU is from AMD, and the guest has booted on one from Intel/);
+  assert.equal(obstacle(true, "kvm", "Intel"), undefined);
+  assert.equal(obstacle(false, "kvm", "AMD"), undefined);
+  assert.equal(obstacle(true, "qemu", "AMD"), undefined);
 });
