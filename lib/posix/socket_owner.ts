@@ -4,7 +4,8 @@ import { hasLibc } from "./platform.ts";
 
 /** 127.0.0.1 as /proc/net/tcp has it on a little-endian machine. */
 const LOOPBACK = "0100007F";
-const ESTABLISHED = "01";
+/** The inode of a socket that its process has closed. The kernel then lists it as root's. */
+const ORPHANED = "0";
 
 interface Ports {
   readonly from: number;
@@ -19,7 +20,7 @@ const TIMEOUT_MS = 10_000;
  */
 export async function isOwnConnection(ports: Ports, os: string = Deno.build.os): Promise<boolean> {
   if (os === "darwin") {
-    const selection = ["-a", `-u${Deno.uid()}`, `-iTCP@127.0.0.1:${ports.from}`, "-sTCP:ESTABLISHED"];
+    const selection = ["-a", `-u${Deno.uid()}`, `-iTCP@127.0.0.1:${ports.from}`];
     const sockets = await outputOf("lsof", ["-nP", "-Fn", ...selection]);
     return sockets.split("\n").includes(`n127.0.0.1:${ports.from}->127.0.0.1:${ports.to}`);
   }
@@ -30,8 +31,8 @@ export async function isOwnConnection(ports: Ports, os: string = Deno.build.os):
   const is = (field: string | undefined, port: number) =>
     field === address(port) || field === `0000000000000000FFFF0000${address(port)}`;
   for (const line of tables.split("\n")) {
-    const [, local, remote, state, , , , user] = line.trim().split(/ +/);
-    if (is(local, ports.from) && is(remote, ports.to) && state === ESTABLISHED) return user === self;
+    const [, local, remote, , , , , user, , inode] = line.trim().split(/ +/);
+    if (is(local, ports.from) && is(remote, ports.to) && inode !== ORPHANED) return user === self;
   }
   return false;
 }

@@ -69,7 +69,7 @@ const COMMANDS: readonly Command[] = [
     path: ["vm", "port-forward"],
     summary: "Forward local TCP ports to a guest",
     description:
-      "Listens on 127.0.0.1 until Ctrl-C, for all users of this machine, and tunnels each connection through " +
+      "Listens on 127.0.0.1 until Ctrl-C, and tunnels each of your own connections through " +
       "the API. The service must listen on the guest's network address. SSH is not needed.",
     arguments: [VM, {
       name: "ports",
@@ -78,6 +78,7 @@ const COMMANDS: readonly Command[] = [
       many: true,
     }],
     flags: [
+      { name: "all-users", summary: "Also let in the other users of this machine" },
       { name: "stdio", summary: "Connect standard input and output to one port, as ssh's ProxyCommand" },
       {
         name: "direct",

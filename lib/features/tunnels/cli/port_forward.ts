@@ -10,7 +10,9 @@ import type { ConsoleStream } from "../../../http/console_stream.ts";
 import { closeQuietly } from "../../../http/ws.ts";
 import { errorMessage, VirtxError } from "../../../model/error.ts";
 import { isUuid } from "../../../model/uuid.ts";
+import { IS_WINDOWS } from "../../../posix/platform.ts";
 import { reasonOf } from "../../../posix/reason.ts";
+import { isOwnConnection } from "../../../posix/socket_owner.ts";
 import { inBackground } from "../../../std/background.ts";
 import { writeAll } from "../../../std/bytes.ts";
 import { copy, splice } from "../client/splice.ts";
@@ -34,7 +36,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     ]);
     context.signal.throwIfAborted();
   } else if (input.flag("direct")) throw new VirtxError("invalid", "--direct needs --stdio");
-  else await forwardPorts(context, vm, pairs);
+  else await forwardPorts(context, vm, pairs, input.flag("all-users"));
   return ExitCode.ok;
 }
 
@@ -65,8 +67,11 @@ async function forwardStdio(
   });
 }
 
-async function forwardPorts(context: Context, vm: string, pairs: readonly PortPair[]): Promise<void> {
+async function forwardPorts(context: Context, vm: string, pairs: readonly PortPair[], servesAllUsers: boolean): Promise<void> {
   const { printer, err, signal, program } = context;
+  if (IS_WINDOWS && !servesAllUsers) {
+    throw new VirtxError("invalid", "On Windows, the ports are open to all local users; --all-users accepts that");
+  }
   const cluster = await context.cluster();
   const { uuid, name } = await findVm(cluster, vm);
   await cluster.call("GET /vms/{uuid}/tunnel/target", { uuid }); // a local client could not show the reason
@@ -89,6 +94,11 @@ async function forwardPorts(context: Context, vm: string, pairs: readonly PortPa
 
   const serve = async (client: Deno.TcpConn, port: number): Promise<void> => {
     try {
+      // The tunnel has this user's rights, and reaches guests that the others cannot.
+      const ports = { from: client.remoteAddr.port, to: client.localAddr.port };
+      if (!servesAllUsers && !await isOwnConnection(ports)) {
+        return err.line(`${program}: Refused a connection from another local user; --all-users lets them in`);
+      }
       client.setNoDelay();
       await splice(client, await dial(context, uuid, port));
     } catch (error) {

@@ -44,6 +44,19 @@ Deno.test("a tunnel lasts only while its packets go to the VM", async (t) => {
     );
   });
 
+  await t.step("a forwarded port is for its own user, unless it is for all", async () => {
+    // The client ends its half at once, which must not hide whose it is.
+    const ask = (port: number, uid: number) =>
+      `echo ${uid} at ${port} | setpriv --reuid ${uid} busybox nc 127.0.0.1 ${port}`;
+    const { stdout, stderr } = await client.sh(`
+      virtx vm port-forward web 7001:70 >own & own=$!
+      virtx vm port-forward web 7002:70 --all-users >all & all=$!
+      until [ -s own ] && [ -s all ]; do sleep 0.1; done
+      ${ask(7001, 0)}; ${ask(7001, 65_534)}; ${ask(7002, 65_534)}; kill $own $all; wait`);
+    assert.equal(stdout, "0 at 7001\n65534 at 7002\n", stderr);
+    assert.match(stderr, /Refused a connection from another local user/);
+  });
+
   await t.step("thousands of changes to other machines' entries do not disturb it", async () => {
     await open();
     await client.shows("cat session", /first|exit/);
