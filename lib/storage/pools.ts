@@ -187,6 +187,17 @@ export class Pools {
       (await tree.files.names(tree.at(RECORDS))).includes(basename(backupsRecordOf(pool)));
   }
 
+  /** The pools that take only backups and that this host has or should have, sorted. */
+  async forBackups(): Promise<readonly string[]> {
+    const { tree } = this.#o;
+    return await onStorage(msg`Cannot read the records of pools`, async () => {
+      if ((await tree.missing(RECORDS)).length > 0) return [];
+      const names = await tree.files.names(tree.at(RECORDS));
+      const known = new Set([...this.mounted().keys(), ...await this.recorded()]);
+      return [...known].filter((pool) => names.includes(basename(backupsRecordOf(pool)))).sort();
+    });
+  }
+
   /** Makes a pool that of a single host, which the others do not miss. Undefined gives it to all. */
   async assignHost(path: string, host: string | undefined): Promise<void> {
     const { tree } = this.#o;

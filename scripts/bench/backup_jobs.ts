@@ -31,8 +31,8 @@ const bench: Bench = async ({ skip }) => {
     await desk.must(`head -c ${mib}M /dev/urandom > /vms/ds/${name}.raw &&
       virtx vm create -q --name ${name} --cpu-model maximum --memory 64MiB --disk /vms/ds/${name}.raw`);
   }
-  await desk.must(`virtx backup job set weekly --vm big --schedule '0 0 1 1 *' --bandwidth 1MiB &&
-    virtx backup job set hourly --all --schedule '0 0 1 1 *' && virtx backup job run weekly`);
+  await desk.must(`virtx backup job set weekly --vm big --pool /vms --schedule '0 0 1 1 *' --bandwidth 1MiB &&
+    virtx backup job set hourly --all --pool /vms --schedule '0 0 1 1 *' && virtx backup job run weekly`);
   await desk.shows("virtx operation list", /running/);
 
   const asked = Date.now();

@@ -25,7 +25,7 @@ const bench: Bench = async ({ skip }) => {
   await desk.must(`set -e
     virtx vm replicate db --to b --every 30s
     virtx replica sync db
-    virtx backup job set slow --vm db --schedule '0 0 29 2 *' --bandwidth 1MiB`);
+    virtx backup job set slow --vm db --pool /vms --schedule '0 0 29 2 *' --bandwidth 1MiB`);
 
   let oldestMs = 0;
   const sample = async (): Promise<number> => {

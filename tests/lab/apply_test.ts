@@ -28,6 +28,7 @@ disks: [{ size: 1MiB }]
 ---
 kind: backup-job
 name: nightly
+pool: /vms
 selector: name=db
 schedule: "0 0 29 2 *"
 `;

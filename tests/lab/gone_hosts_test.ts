@@ -128,7 +128,7 @@ Deno.test("a host that Serf forgets stays with its VMs until it is removed", asy
         same,
         { ...changed, memory: "99MiB" },
         vm("pinned", { host: "virt3" }),
-        { kind: "backup-job", name: "job", selector: "name=none", schedule: "2:30" },
+        { kind: "backup-job", name: "job", pool: "/vms", selector: "name=none", schedule: "2:30" },
       ),
       [1, "ssh completed", `${changed.name} skipped`, "pinned skipped", "job completed"],
     );

@@ -37,7 +37,7 @@ Deno.test("uninstall names what is in the way, and returns a single host to plai
       virtx vm backup web1
       virtx network create lan --subnet 10.77.0.0/24
       ${CREATE} 'my db' --net lan --autostart yes --start
-      virtx backup job set nightly --vm web1 --schedule '0 0 29 2 *'`);
+      virtx backup job set nightly --vm web1 --pool /vms --schedule '0 0 29 2 *'`);
     const { obstacle, warning, trace } = await uninstallFindings(host);
     assert.deepEqual(obstacle, {
       "VMs with scheduled backups": ["web1"],

@@ -112,7 +112,7 @@ Deno.test("Prometheus, set up as the guide says, finds secured hosts and has wha
     "during a migration, each query of the dashboard has data, and each figure of an alert exists",
     async () => {
       await sh("echo password | virtx backup target add far /vms/far");
-      await sh("virtx backup job set leap --all --schedule '0 0 29 2 *' --target far");
+      await sh("virtx backup job set leap --all --pool /vms --schedule '0 0 29 2 *' --target far");
       await sh("virtx vm migrate web1 --host virt1 --bandwidth 1MiB --converge downtime --no-wait");
       const panels: readonly Panel[] = JSON.parse(await Deno.readTextFile(DASHBOARD)).panels;
       const cells = panels.flatMap(({ gridPos: { x, y, w, h } }) =>

@@ -49,6 +49,7 @@ const LARGEST: Readonly<Record<string, object>> = {
     nat_addresses: times(100, address),
   },
   "/backup-jobs/{name}": {
+    pool: "/vms",
     selector: { name: "none" },
     schedule: "02:30",
     keep: { daily: 7 },

@@ -14,15 +14,10 @@ Deno.test("forms have defaults that do their job, and keep what they do not show
   const form = ui.page.getByRole("dialog");
   const uuid = (await cli.must("virtx vm create -q web --memory 64MiB --disk size=1MiB")).trim();
 
-  await ui.job("a job beside the disks warns, in the form and the CLI", "/ui/backups/jobs", async () => {
+  await ui.job("the form warns of a job beside the disks", "/ui/backups/jobs", async () => {
     await ui.press("Add backup job");
     await ui.fill({ Name: "nightly" });
     await sees(form, /would be lost with the disks/);
-    const set = async (line: string) => (await cli.sh(`virtx backup job set ${line}`)).stderr;
-    assert.match(await set("one --all --schedule 2:30"), /go to \/vms, and would be lost/);
-    assert.doesNotMatch(await set("one --schedule 3:30"), /would be lost/);
-    assert.doesNotMatch(await set("two --all --schedule 2:30 --pool /vms"), /would be lost/);
-    await cli.must("virtx backup job delete one && virtx backup job delete two");
   });
 
   await ui.job("a new VM never counts as backed up", "/ui/", async () => {

@@ -59,7 +59,7 @@ Deno.test("the manual's procedures for a cluster work on a VM that has everythin
   await write(1);
   await three.must(`virtx snapshot create web1 before
     virtx ha enable web1
-    virtx backup job set nightly --vm web1 --schedule '0 0 29 2 *'
+    virtx backup job set nightly --vm web1 --pool /vms --schedule '0 0 29 2 *'
     virtx backup job run nightly --wait`);
   await three.must("virtx vm replicate web1 --to virt2 --every 1d; virtx replica sync web1");
   await three.must(`virtx vm create --name db1 ${WITH_KEPT_DISK}; virtx vm delete db1 --storage --yes

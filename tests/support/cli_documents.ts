@@ -106,7 +106,7 @@ backup target adopt far --yes => 0.adopted=0
 backup target fetch far --all => 0.bytes=0
 backup target forget far web --all --yes => length=1
 backup target check far => 0.removed=0
-backup job set night --selector custom.env=prod,state=off --schedule 2:30 --target far => 0.vms=0 0.next
+backup job set night --selector custom.env=prod,state=off --pool /vms --schedule 2:30 --target far => 0.vms=0 0.next
 backup job set night --keep-weekly 4 --timezone Europe/Berlin => 0.name=night
 backup job list => 0.keep.last=7 0.keep.weekly=4 0.selector.custom.value=prod 0.target=far
 backup job uncovered => 0.uuid

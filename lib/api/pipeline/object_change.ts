@@ -85,11 +85,13 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
  */
 export function addObjectEdit<Spec, Body extends z.ZodType>(
   endpoints: Endpoints,
-  { objects, nameIn, check, exists, ...operation }: Omit<ObjectChange<z.ZodObject, Body>, "kind"> & {
+  { objects, nameIn, check, complete, exists, ...operation }: Omit<ObjectChange<z.ZodObject, Body>, "kind"> & {
     readonly objects: ClusterObjects<Spec>;
     readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
     /** Refuses a request for reasons outside the object, or returns a warning. */
     readonly check?: (input: Input<z.ZodObject, Body>) => Promise<MessageLike | void>;
+    /** Adds the defaults that depend on things outside the object. */
+    readonly complete?: (input: Input<z.ZodObject, Body>) => Promise<Input<z.ZodObject, Body>>;
     /** Whether what it creates or replaces is there. With it, the operation obeys `If-None-Match: *`. */
     readonly exists?: (now: Spec, input: Input<z.ZodObject, Body>) => boolean;
   },
@@ -103,11 +105,12 @@ export function addObjectEdit<Spec, Body extends z.ZodType>(
   }, (input, mode) =>
     endpoints.onStorage(msg`change ${safe(objects.kind.called)}`, async () => {
       const warning = await check?.(input);
+      const completed = await complete?.(input) ?? input;
       await objects.change(nameIn(input), (now) => {
         if (mode.mustBeNew && exists?.(now, input)) {
           throw new VirtxError("already_exists", msg`Cannot create "${input.name}": it already exists`);
         }
-        return edit(now, input);
+        return edit(now, completed);
       }, mode);
       return warning;
     }));

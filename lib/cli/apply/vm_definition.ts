@@ -3,6 +3,7 @@
 import { type ApiRequest, requestFor } from "../../client/routes.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import type { ClusterCpu, DefinitionVerdict, Whoami } from "../../model/api.gen.ts";
+import { withKeptBackupPool } from "../../model/storage/backup_pool.ts";
 import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts";
 import { type FieldIssue, ignoring, VirtxError } from "../../model/error.ts";
 import { STACK_FIELD, stackOf, withStack } from "../../model/stack.ts";
@@ -199,7 +200,7 @@ export async function planUpdate(
   let avoided: ReadonlySet<string> = new Set();
   const define = async (taken: ReadonlySet<string>): Promise<Vmdef> => {
     avoided = taken;
-    const written = file.read({ taken, old, existing });
+    const written = withKeptBackupPool(file.read({ taken, old, existing }), old);
     const own = withStack(written, stack).custom;
     const kept = old.custom.filter(({ name }) =>
       (name === scopeField || name === STACK_FIELD) && own.every((field) => field.name !== name)

@@ -4,6 +4,7 @@ import type { Named } from "../../client/resolve.ts";
 import type { VmDetails } from "../../client/vms.ts";
 import { CLUSTER_CPU, withClusterCpu } from "../../model/cluster/cluster_cpu.ts";
 import { VirtxError } from "../../model/error.ts";
+import { withKeptBackupPool } from "../../model/storage/backup_pool.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import type { Context } from "../core/command.ts";
 import type { Input } from "../core/input.ts";
@@ -40,7 +41,7 @@ export async function requestedUpdate(
   const existing = new ExistingVm(old, flags, read.former_paths);
   const after = await withFreePaths({ cluster: await context.cluster(), input, vm, read }, async (taken) => {
     const written = await readFile?.({ name: flags.name, taken, old, existing }) ?? old;
-    const base = await withTokenField(context, written, old);
+    const base = await withTokenField(context, withKeptBackupPool(written, old), old);
     return definitionFromFlags({ ...withoutDoneRemovals(flags, old, base), taken }, base, old);
   });
   for (const note of context.options.quiet ? [] : existing.notes.keys()) context.err.line(sanitize(note));

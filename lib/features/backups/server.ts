@@ -100,6 +100,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
       ...objects,
       inventory,
       isPrototype,
+      pools: service.pools,
       clock,
       runs,
       skippedDisks: () => service.skippedDisks(),

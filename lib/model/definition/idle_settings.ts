@@ -41,21 +41,3 @@ export function idleSettings(def: Pick<Vmdef, "custom">, old?: Pick<Vmdef, "cust
   return DEPENDENCIES.filter(({ isUnmet }) => isUnmet(def.custom) && !isUnmet(old?.custom ?? []))
     .map(({ message }) => ({ field: "custom", message }));
 }
-
-/** Warns if a new backup interval would pass over the pool that was added for backups. */
-export async function unusedBackupPool(
-  def: Pick<Vmdef, "custom">,
-  old: Pick<Vmdef, "custom"> | undefined,
-  pools: { mounted(): ReadonlyMap<string, unknown>; isBackupsOnly(pool: string): Promise<boolean> },
-): Promise<readonly FieldIssue[]> {
-  if (!hasSchedule(def.custom) || hasSchedule(old?.custom ?? []) || has(def.custom, BACKUP_FIELDS.pool)) {
-    return [];
-  }
-  for (const pool of pools.mounted().keys()) {
-    if (!await pools.isBackupsOnly(pool)) continue;
-    const message =
-      `its backups go to /vms, and would be lost with the disks that are there; set its backup pool to ${pool}`;
-    return [{ field: "custom", message }];
-  }
-  return [];
-}

@@ -78,6 +78,8 @@ export interface BackupOptions {
   readonly full: boolean;
   /** Copy only what has changed, even if the VM is off. */
   readonly incremental?: boolean | undefined;
+  /** Whether it fails without room for staging, rather than let a hung pool stall the guest. */
+  readonly mustStage?: boolean | undefined;
   /** With zstd. */
   readonly compress?: boolean | undefined;
   /** The paths of disks that are left out. */

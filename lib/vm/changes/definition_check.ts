@@ -5,7 +5,7 @@ import { machineInXml } from "../../domain_xml/machine.ts";
 import { platformNeeds } from "../../domain_xml/checks/needs.ts";
 import type { Equipment } from "../../host/equipment.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
-import { idleSettings, unusedBackupPool } from "../../model/definition/idle_settings.ts";
+import { idleSettings } from "../../model/definition/idle_settings.ts";
 import { backupPoolWarnings } from "../../model/storage/backup.ts";
 import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import { DiskProvisioning } from "../../model/enums.ts";
@@ -178,7 +178,6 @@ export class DefinitionChecker {
         ...isInPool ? [] : await namesakePoolWarnings(this.#o.storage.pools, def, old),
         ...isRestored ? [] : backupPoolWarnings(def, old, this.#o.storage.pools),
         ...isRestored || arrivesFrom ? [] : idleSettings(def, old),
-        ...isRestored || arrivesFrom ? [] : await unusedBackupPool(def, old, this.#o.storage.pools),
         ...isRestored ? [] : await cloudInitWarnings(this.#o, vm, def, old),
         ...await this.#unequipped(vm, def, old),
         ...rooms.flatMap(({ warnings }) => warnings),

@@ -6,6 +6,7 @@ import { withoutHiddenUserData } from "../../model/definition/user_data.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { safe } from "../../model/message.ts";
+import { withBackupPool } from "../../model/storage/backup_pool.ts";
 import type { DefinitionPermissions, VmCreateOptions } from "../../model/vm.ts";
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { planUserData } from "../changes/user_data.ts";
@@ -27,7 +28,10 @@ export async function builtDefinition(
 ): Promise<NewDefinition> {
   const warnings: FieldIssue[] = [];
   // A replica brings its user-data in its XML.
-  const requested = request.arrivesFrom ? withoutHiddenUserData(request.vmdef) : request.vmdef;
+  const given = request.arrivesFrom ? withoutHiddenUserData(request.vmdef) : request.vmdef;
+  // A copy of a VM keeps its schedule as it is.
+  const isCopy = request.arrivesFrom !== undefined || source.hasExisted && request.ova === undefined;
+  const requested = isCopy ? given : await withBackupPool(given, undefined, o.storage.pools);
   const userData = await planUserData(o.storage.tpm, requested, source.userData, {
     isDryRun,
     control: collectInto(warnings, "vmdef.user_data"),

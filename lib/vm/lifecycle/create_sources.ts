@@ -44,7 +44,7 @@ import { type PlanMode, warningsAbout } from "./plan.ts";
 export interface CreateSourceOptions extends OriginalOptions {
   readonly storage:
     & OriginalOptions["storage"]
-    & Pick<Storage, "appliances" | "backups" | "states" | "tpm" | "trash">;
+    & Pick<Storage, "appliances" | "backups" | "pools" | "states" | "tpm" | "trash">;
   readonly platform: ClusterPlatform;
   readonly hooks: Pick<VmHooks, "planImport">;
   readonly liveClones: () => Promise<LiveCloning>;

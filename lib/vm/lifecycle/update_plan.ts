@@ -17,6 +17,7 @@ import { jobWarning } from "../../host/exposed_vms.ts";
 import { type Message, messageAt, msg, safe } from "../../model/message.ts";
 import type { EditStep } from "../../model/live_edit.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
+import { withBackupPool } from "../../model/storage/backup_pool.ts";
 import { allDisks, namedDisks, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { sourceObstacles, sourcesOf, withHostFiles } from "../changes/copies.ts";
@@ -75,6 +76,7 @@ export interface UpdatePlanOptions
       | "backups"
       | "contents"
       | "layers"
+      | "pools"
       | "states"
       | "streamFiles"
       | "tpm"
@@ -143,7 +145,8 @@ export async function planUpdate(
   const what = msg`change VM "${old.name}"`;
 
   // The requested definition.
-  const requested = withImpliedGenid(request.vmdef, old);
+  const implied = withImpliedGenid(request.vmdef, old);
+  const requested = goesBack || source.replacesDisks ? implied : await withBackupPool(implied, old, storage.pools);
   requireValidChange(requested, old);
   if (!goesBack) requireNone(firmwareObstacles(requested, old, request.dropsecureboot), what);
   const userData = await planUserData(storage.tpm, requested, source.userData ?? userDataIn(xml), {

@@ -30,3 +30,13 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
   teams: [],
   effects: [],
 };
+
+/** The changelog's steps for scripts. With them, a recorded line must do what it did. */
+const UPGRADE_STEPS: readonly (readonly [RegExp, string])[] = [
+  [/backup job (set|create) \S+(?=.* --schedule )(?!.* --pool )/, "$& --pool /vms"],
+  [/--backup-every \d\S*(?!.* --backup-pool )/, "$& --backup-pool /vms"],
+];
+
+export function upgraded(line: string): string {
+  return UPGRADE_STEPS.reduce((changed, [pattern, step]) => changed.replace(pattern, step), line);
+}

@@ -36,7 +36,7 @@ virtx notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart
 ${CREATE} web --host virt1 --net bridge=br0 --tag team=blue --tpm --start
 virtx snapshot create web first && virtx vm backup web && virtx vm isolate web
 virtx problem list; virtx problem mute vm_isolated:web --for 7d --note known
-virtx backup job create night --vm web --schedule '0 0 29 2 *'
+virtx backup job create night --vm web --pool /vms --schedule '0 0 29 2 *'
 virtx snapshot job create leap --vm web --schedule '0 0 29 2 *' --keep-last 1
 virtx vm migrate web --host virt2 && virtx vm migrate web --host virt1
 virtx vm kill web --yes && virtx ha enable web --class home --accept-no-watchdog && virtx vm migrate web --host virt2

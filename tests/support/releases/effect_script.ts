@@ -5,6 +5,7 @@ import { CliHost } from "../../lab/support/cli_host.ts";
 import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { EffectObserver, type Effects } from "./effects.ts";
+import { upgraded } from "./accepted_differences.ts";
 import type { Call } from "./effect_comparison.ts";
 import { shapeOf } from "./shape.ts";
 
@@ -57,7 +58,7 @@ export async function runCalls(lines: readonly string[], executable?: string): P
   const calls: Call[] = [];
   let before: Effects = {};
   for (const line of lines) {
-    const { code, stdout } = await desk.sh(HELPERS + line);
+    const { code, stdout } = await desk.sh(HELPERS + (executable ? line : upgraded(line)));
     if (RETURNS_EARLY.test(line)) await untilIdle(desk);
     await cluster.agreed();
     const after = await observer.observe();

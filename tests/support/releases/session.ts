@@ -9,6 +9,7 @@ import { LabCluster } from "../../lab/support/lab_cluster.ts";
 import { untilJoined } from "../../lab/support/leased_lab.ts";
 import { TestLab } from "../../lab/support/test_lab.ts";
 import { TwoSites } from "../../lab/support/two_sites.ts";
+import { upgraded } from "./accepted_differences.ts";
 import { DAY_LINES } from "./day_lines.ts";
 import { recording } from "./recordings.ts";
 import { SESSION_LINES } from "./session_lines.ts";
@@ -111,7 +112,7 @@ async function rerun(
 ): Promise<CommandOutput> {
   const deadline = new Deadline(READS.test(exchange.line) ? lagMs : 0);
   for (;; await sleep(500)) {
-    const now = await desk.sh(exchange.line);
+    const now = await desk.sh(upgraded(exchange.line));
     if (missing(exchange, now).every((lack) => accepted.includes(lack)) || deadline.remainingMs <= 0) {
       return now;
     }

@@ -76,7 +76,7 @@ virtx network create lan --no-nat && virtx firewall create web --in tcp:80
 ${CREATE} networked --net network=lan
 echo twelve-letters > password && mkdir /vms/far && virtx backup target add far /vms/far --password-file password
 virtx backup target upload far saved
-virtx backup job set night --selector custom.team=red --schedule 2:30 --target far
+virtx backup job set night --selector custom.team=red --pool /vms --schedule 2:30 --target far
 virtx notify add ops smtp://127.0.0.1:9 --to ops@example.org --only ha_restart
 virtx notify add chat https://127.0.0.1:9/hook --format ntfy --only ha_restart
 virtx network create nat && virtx firewall address-set create office 192.0.2.1
@@ -104,7 +104,7 @@ ${CREATE} reshaped --tpm --disk size=1MiB,name=data && qemu-io -c 'write -P 14 0
 virtx vm start reshaped && virtx vm kill reshaped --yes && virtx snapshot create reshaped before
 sha256sum /var/lib/libvirt/swtpm/$(virtx vm get reshaped -o template={uuid})/*/*.permall > reshaped.sums
 virtx vm update reshaped --memory 96MiB --firmware uefi && virtx vm update reshaped --remove-disk data --storage --yes
-${CREATE} folded && virtx backup job create packed --vm folded --compress --full-every 9 --schedule 2:30
+${CREATE} folded && virtx backup job create packed --vm folded --pool /vms --compress --full-every 9 --schedule 2:30
 for n in 0 1 2; do put folded $n 2$n && virtx vm start folded && virtx vm backup folded --compress && virtx vm kill folded --yes || exit; done
 virtx backup delete folded $(ls /vms/ds/.virtxd/backups/$(virtx vm get folded -o template={uuid}) | head -1) --fold --yes
 ${

@@ -143,7 +143,7 @@ const LINES = [
   "backup target add far $dir/far --password-file $dir/password",
   // Another cluster's backups.
   "POST /backup-targets/far/adopt {} => no_such_backup",
-  "backup job set night --selector name=none --schedule 2:30",
+  "backup job set night --selector name=none --pool /vms --schedule 2:30",
   "backup job run night",
   "backup job delete night",
   "snapshot job set night --selector name=none --schedule 2:30",

@@ -11,16 +11,18 @@ const BACKUP_JOB = {
   async list(site: Site): Promise<readonly { readonly name: string }[]> {
     return (await site.cluster.call("GET /backup-jobs")).items.map((job) => jobInFile(job, site));
   },
-  async complete({ only, ...fields }: Fields, site: Site): Promise<Fields> {
+  async complete({ only, ...fields }: Fields, site: Site, now: Fields | undefined): Promise<Fields> {
     const named = [only ?? []].flat().length > 0 && { selector: "all", only };
     const job = await completeJob(
       { ...JOB_DEFAULTS, keep: { last: DEFAULT_KEEP }, ...named, ...fields },
       site,
     );
-    return { ...job, pool: poolPath(String(job.pool)) };
+    // The server chooses the pool of a new job.
+    const pool = job.pool ?? now?.pool;
+    return pool === undefined ? job : { ...job, pool: poolPath(String(pool)) };
   },
   needs(job: Fields, site: Site): readonly Need[] {
-    const id = newPoolOf(site, String(job.pool));
+    const id = job.pool === undefined ? undefined : newPoolOf(site, String(job.pool));
     return [...id === undefined ? [] : [{ id, field: "pool" }], ...jobNeeds(job)];
   },
   toBody: jobBody,

@@ -247,7 +247,8 @@ export const VM_BACKUP_COMMAND: Command = {
     "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
   arguments: [VMS],
   flags: [
-    { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: /vms)" },
+    { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: the one for backups, or /vms)" },
+    { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
     { name: "full", summary: "Copy everything" },
     { name: "incremental", summary: "Copy only the changes, even if the VM is off" },
     { name: "compress", summary: "Compress it with zstd" },
@@ -256,6 +257,6 @@ export const VM_BACKUP_COMMAND: Command = {
     SELECTOR_FLAG,
     ...WAIT_FLAGS,
   ],
-  examples: [{ command: "virtx vm backup web2", summary: "Into the main pool" }],
+  examples: [{ command: "virtx vm backup web2", summary: "Into the pool for backups" }],
   load: () => import("./vm_backup.ts"),
 };

@@ -69,7 +69,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
     arguments: [JOB],
     flags: [
       ...COVERAGE_FLAGS,
-      POOL,
+      { ...POOL, summary: "The file pool (default: the only one for backups)" },
       { name: "target", value: "<target>", summary: "Upload each backup to this target; or none" },
       ...RETENTION,
       { name: "bandwidth", value: "<size>", summary: "Limit per second and backup; 0: unlimited" },
@@ -92,7 +92,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       ...ENABLE_FLAGS,
     ],
     examples: [{
-      command: "virtx backup job set nightly --all --schedule 02:30 --keep-daily 7",
+      command: "virtx backup job set nightly --all --schedule 02:30 --keep-daily 7 --pool /vms",
       summary: "Every night",
     }],
     load: job("set"),

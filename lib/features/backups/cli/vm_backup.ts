@@ -28,6 +28,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     full: input.flag("full"),
     incremental: input.flag("incremental") || undefined,
     compress: input.flag("compress") || undefined,
+    allowstall: input.flag("allow-stall") || undefined,
     deadline: deadlineMs && Math.ceil(deadlineMs / 1_000),
   };
   const excluded = new Map<string, readonly string[]>();
@@ -47,9 +48,9 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }));
 }
 
-/** "backup 20261226-153000, 12 MiB; data.raw in full: only qcow2 files record their changes". */
+/** "backup 20261226-153000, 12 MiB in /vms; data.raw in full: only qcow2 files record their changes". */
 function summaryOf(backup: Backup): string {
-  const { name, disks } = backup;
+  const { name, pool, disks } = backup;
   const reasons = Map.groupBy(disks.filter(({ parent }) => parent === ""), ({ why }) => why);
   const full = [...reasons].map(([why, some]) =>
     `${
@@ -59,5 +60,5 @@ function summaryOf(backup: Backup): string {
   const size = amount(disks.reduce((sum, { physical }) => sum + physical, 0));
   // The host warns of the disks with skip-backup.
   const omitted = judgeBackup(backup).omitted.map((path) => `${basename(path)} is left out`);
-  return [`backup ${name}, ${size}`, ...full.length > 0 ? full : ["only the changes"], ...omitted].join("; ");
+  return [`backup ${name}, ${size} in ${pool}`, ...full.length > 0 ? full : ["only the changes"], ...omitted].join("; ");
 }

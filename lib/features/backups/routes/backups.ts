@@ -17,7 +17,8 @@ import { DRY_RUN } from "../../../model/dry_run.ts";
 import { fieldIssue, VirtxError } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { EXTRA_DISKS_MAX } from "../../../model/limits.ts";
-import { SHARED_ROOT } from "../../../model/paths.ts";
+import { defaultBackupPool } from "../../../model/storage/backup_pool.ts";
+import type { Pools } from "../../../storage/pools.ts";
 import { maySee, type Principal, type User } from "../../../model/access/principal.ts";
 import { isUuid } from "../../../model/uuid.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
@@ -111,7 +112,8 @@ const BackupListSchema = z.object({
 }).openapi("BackupList");
 
 const BackupOptionsSchema = z.strictObject({
-  pool: text("The path of a file pool").default(SHARED_ROOT),
+  pool: text("The path of a file pool. Default: the only one for backups, or without any, /vms").optional(),
+  allowstall: flag("Back up without staging space, although a hung pool then stalls the guest").optional(),
   full: flag("Copy everything, not only what has changed").default(false),
   incremental: flag("Copy only what has changed, even if the VM is off").optional(),
   compress: flag("Compress it with zstd").optional(),
@@ -119,7 +121,7 @@ const BackupOptionsSchema = z.strictObject({
   deadline: int32("How many seconds a migration waits for it, before it is given up", 86_400).default(
     BACKUP_DEADLINE_S,
   ),
-}).openapi("BackupOptions") satisfies z.ZodType<BackupOptions>;
+}).openapi("BackupOptions");
 
 const VerificationSchema = z.object({
   verified: z.array(text("A backup that matches its checksums")),
@@ -158,7 +160,7 @@ const LatestQuery = z.strictObject({
 export function addBackupOperations(
   endpoints: Endpoints,
   o: {
-    readonly service: LazyBackups;
+    readonly service: LazyBackups & { readonly pools: Pick<Pools, "forBackups"> };
     readonly tracking: Tracking;
     readonly inventory: Pick<Inventory, "vm" | "vms" | "hosts">;
     readonly owners?: Pick<VmOwners, "of" | "ofAll" | "tagsFor"> | undefined;
@@ -319,6 +321,14 @@ export function addBackupOperations(
     return respondJson(200, await use("list backups", (all) => all.latest(vms)));
   });
 
+  const optionsOf = async (
+    { pool, allowstall, ...options }: z.output<typeof BackupOptionsSchema>,
+  ): Promise<BackupOptions> => ({
+    ...options,
+    pool: pool ??
+      defaultBackupPool(await endpoints.onStorage(msg`list the pools`, () => service.pools.forBackups()), "manual"),
+    mustStage: !allowstall,
+  });
   endpoints.add({
     ...common,
     id: "VmBackup",
@@ -342,11 +352,11 @@ export function addBackupOperations(
     timeoutClass: "storage",
     failures: [...common.failures, "refused", "cancelled"],
     dryRun: async ({ uuid, body, exchange }) =>
-      (await service.backups()).checkTake(uuid, { ...body, quota: backupQuotaOf(exchange) }),
+      (await service.backups()).checkTake(uuid, { ...await optionsOf(body), quota: backupQuotaOf(exchange) }),
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) =>
-        await (await service.backups()).take(uuid, { ...input.body, quota: input.backupQuotaMiB }, control),
+        await (await service.backups()).take(uuid, { ...await optionsOf(input.body), quota: input.backupQuotaMiB }, control),
       needsStorage: true,
       answer: (backup) => respondJson(201, backup),
     }));

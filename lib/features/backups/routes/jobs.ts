@@ -8,6 +8,8 @@ import {
   backupRuleProblem,
   DEFAULT_KEEP,
 } from "../../../model/storage/backup.ts";
+import { defaultBackupPool } from "../../../model/storage/backup_pool.ts";
+import type { Pools } from "../../../storage/pools.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
 import { JobEdits } from "../../../api/routes/job_edits.ts";
 import { fieldIssue, VirtxError } from "../../../model/error.ts";
@@ -44,11 +46,12 @@ const ListSchema = z.object({
 /** Operations on backup jobs. Any host answers. */
 export function addBackupJobOperations(
   endpoints: Endpoints,
-  { backupJobs, backupTargets, inventory, clock, isPrototype, runs, skippedDisks }:
+  { backupJobs, backupTargets, inventory, clock, isPrototype, pools, runs, skippedDisks }:
     & BackupObjects
     & {
       readonly skippedDisks: () => Promise<readonly SkippedDisks[]>;
       readonly inventory: Inventory;
+      readonly pools: Pick<Pools, "forBackups">;
       readonly clock: Clock;
       readonly runs: JobRuns;
       /** A host of openSUSE/virtx runs no jobs. */
@@ -110,7 +113,7 @@ export function addBackupJobOperations(
     exists: (now) => now !== undefined,
     description:
       "Omitted fields keep their values, also within keep. But selector without only clears only. " +
-      "A new job needs schedule, and selector or only.",
+      "A new job needs schedule, and selector or only. It needs pool unless exactly one is only for backups.",
     body: { schema: OptionsSchema, example: { selector: {}, schedule: "02:30", keep: { daily: 7 } } },
     async check(input) {
       const { pool = SHARED_ROOT, target } = input.body;
@@ -120,9 +123,13 @@ export function addBackupJobOperations(
       if (target && !await backupTargets.of(target)) {
         throw new VirtxError("not_found", msg`There is no backup target "${target}"`);
       }
-      if (input.body.pool !== undefined || target || await backupJobs.of(input.name)) return;
-      const advice = msg`choose a pool on other storage, or an off-site target`;
-      return msg`its backups go to ${SHARED_ROOT}, and would be lost with the disks that are there; ${advice}`;
+    },
+    async complete(input) {
+      const { name, body } = input;
+      // A job that lacks more than its pool is told about that first.
+      const isNew = body.schedule !== undefined && !await backupJobs.of(name);
+      if (!isNew || body.pool !== undefined) return input;
+      return { ...input, body: { ...body, pool: defaultBackupPool(await pools.forBackups(), "scheduled") } };
     },
   }, (now, input) => {
     // Clients that do not know `only` mean all that their selector matches.

@@ -114,7 +114,6 @@ type Request = BackupOptions & Pick<GuestBackupPlan, "fullEvery" | "compareEvery
   readonly job?: string | undefined;
   readonly bandwidthMiB?: number | undefined;
   readonly isOffsite?: boolean;
-  readonly mustStage?: boolean | undefined;
 };
 
 /** What the attempts at one backup share. */

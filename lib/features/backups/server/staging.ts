@@ -93,7 +93,7 @@ export async function planStages(
     }
     if (own !== target && (stage?.pool ?? target) === target) {
       const risk = msg`a hung backup pool would stall the guest, because ${why}`;
-      if (mustStage) throw new VirtxError("no_space", msg`${risk}; the job's --allow-stall accepts that`);
+      if (mustStage) throw new VirtxError("no_space", msg`${risk}; --allow-stall accepts that`);
       warn(risk);
     }
     if (!stage && (compress || isTemporary)) {

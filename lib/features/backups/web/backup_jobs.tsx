@@ -3,6 +3,7 @@ import { useProblemsColumn } from "../../../page/parts/object_problems.tsx";
 import type { JSX } from "preact";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import type { BackupJob } from "../../../model/api.gen.ts";
+import { SHARED_ROOT } from "../../../model/paths.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
@@ -79,7 +80,7 @@ export function BackupJobs(): JSX.Element {
 
 export async function editJob(old?: string): Promise<void> {
   const read = old ? await readTagged("GET /objects/backup-jobs/{name}", { name: old }) : undefined;
-  const job = { ...JOB_DEFAULTS, ...read?.value.spec as Partial<BackupJob> };
+  const job = { ...JOB_DEFAULTS, pool: SHARED_ROOT, ...read?.value.spec as Partial<BackupJob> };
   const [choices, targets] = await Promise.all([backupPoolChoices(), ask("GET /backup-targets")]);
   const pools = choices.some(([path]) => path === job.pool)
     ? choices

@@ -42,7 +42,7 @@ Deno.test("a job backs a running VM up, and it is restored from the pool and fro
   await step("the job's first backup is a full one", async () => {
     await desk.must(`virtx backup target add far ${REPOSITORY} <<< ${PASSWORD}`);
     // On leap days only, so that the test decides when it runs.
-    await desk.must("virtx backup job set nightly --all --schedule '0 0 29 2 *' --target far");
+    await desk.must("virtx backup job set nightly --all --pool /vms --schedule '0 0 29 2 *' --target far");
     await vm.write(20);
     assert.match((await runJob()).disks[0]?.why ?? "", /no backup to build on/);
   });

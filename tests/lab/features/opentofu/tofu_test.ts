@@ -79,6 +79,7 @@ resource "virtx_port_forward" "https" {
 }
 resource "virtx_backup_job" "nightly" {
   name     = "nightly"
+  pool     = "/vms"
   selector = "all"
   schedule = "0 0 29 2 *"
   exclude  = [virtx_vm.db.name]

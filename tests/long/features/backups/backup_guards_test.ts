@@ -47,7 +47,7 @@ Deno.test("a running guest's backup never decrypts a disk, fills its pool or sto
         "vm move-disk web secret.qcow2 /vms/ds/moved.qcow2",
       ]
     ) await refused(line, /secret.qcow2" is encrypted/);
-    await desk.must("virtx backup job set all --all --schedule '0 0 29 2 *' && virtx backup job run all");
+    await desk.must("virtx backup job set all --all --pool /vms --schedule '0 0 29 2 *' && virtx backup job run all");
     await desk.shows("virtx problem list -o json", /job \\"all\\".* is encrypted, but its backup is not/);
     await desk.must("virtx backup job delete all");
     assert.equal(await desk.must("virtx backup list -o name"), "");
@@ -87,7 +87,7 @@ Deno.test("a running guest's backup never decrypts a disk, fills its pool or sto
 
   await t.step("a rename that takes the only VM out of its job is reported", async () => {
     await desk.must("virtx vm create --name shop --cpu-model maximum --memory 64MiB --disk size=1MiB");
-    await desk.must("virtx backup job set dbs --selector name=shop --schedule '0 0 29 2 *'");
+    await desk.must("virtx backup job set dbs --selector name=shop --pool /vms --schedule '0 0 29 2 *'");
     await desk.must("virtx backup job run dbs");
     await desk.shows("virtx backup list shop -o wide", /job dbs/);
     await desk.shows("virtx vm update shop --name pg && virtx backup job run dbs && echo done", /done/);

@@ -175,7 +175,7 @@ Deno.test("a slow live restore is shown, and pins its backup", async () => {
   await desk.must(
     `virtx vm create --name big --cpu-model maximum --memory 64MiB --disk ${disk}`,
   );
-  await desk.must("virtx backup job set two --vm big --keep-last 1 --schedule '0 0 29 2 *'");
+  await desk.must("virtx backup job set two --vm big --pool /vms --keep-last 1 --schedule '0 0 29 2 *'");
   assert.match(await desk.must("virtx backup job run two --wait"), /^big +completed +\d{8}-/m);
   const restore = "virtx backup restore big --live --bandwidth 1MiB --host virt1 --name slow";
   assert.match(await desk.must(`${restore} 2>&1`), /started[^]*virtx operation wait/);

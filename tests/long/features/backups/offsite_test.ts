@@ -49,7 +49,7 @@ Deno.test("a cluster with other keys restores a lost VM from S3 alone, although 
   });
 
   await step("a job locks its uploads", async () => {
-    await lost.must("virtx backup job set all --all --schedule '0 0 29 2 *' --target far");
+    await lost.must("virtx backup job set all --all --pool /vms --schedule '0 0 29 2 *' --target far");
     await vm.must("vm start");
     for (let run = 0; run < 2; run++) {
       await vm.write(8);

@@ -169,7 +169,7 @@ function everyKind(): readonly string[] {
     named("firewall", 'in { allow = "tcp:22" }'),
     named("preset", 'flags = { cpus = 2, disk = ["size=1MiB"] }'),
     named("port_forward", 'network = "lan"', "ports = 20443", "vm = virtx_vm.web.name"),
-    named("backup_job", 'selector = "all"', 'schedule = "0 0 29 2 *"'),
+    named("backup_job", 'selector = "all"', 'pool = "/vms"', 'schedule = "0 0 29 2 *"'),
     vm(
       "web",
       `state = "stopped"\n disk { image = virtx_image.x.name }\n${DISK}${LAN}cloud_init { user = "me" }`,

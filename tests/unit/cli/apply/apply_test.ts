@@ -14,7 +14,7 @@ const MANUAL = /```yaml\n([^`]+)/.exec(fixture("../../lib/docs/cluster/apply.md"
 /** A guest on a managed network only starts on a real host. */
 const EXAMPLE = MANUAL.replace(/^nets:\n.*\n/m, "");
 const job = (more: string): string =>
-  `kind: backup-job\nname: j\nselector: all\nschedule: 0 0 29 2 *\n${more}\n`;
+  `kind: backup-job\nname: j\npool: /vms\nselector: all\nschedule: 0 0 29 2 *\n${more}\n`;
 
 Deno.test("apply and export", async (t) => {
   await using daemon = await SecuredDaemon.start();

@@ -99,7 +99,7 @@ Deno.test("a selection is listed, searched, updated, reverted and cleaned up", a
 
   await t.step("search finds VMs by all their texts, and other objects by name", async () => {
     await virtx("network create lan --no-nat");
-    await virtx("backup job set nightly --selector env=prod --schedule 2:30");
+    await virtx("backup job set nightly --selector env=prod --pool /vms --schedule 2:30");
     const found = (words: string) => virtx(`search ${words} -o template={kind}:{name}:{field}`);
     assert.equal(
       await found("PROD"),

@@ -10,12 +10,13 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
   for (
     const [flags, why] of Object.entries({
       "--all": /needs a schedule/,
-      "--schedule 2:30": /a selector or all VMs/,
+      "--schedule 2:30 --pool /vms": /a selector or all VMs/,
       "--all --selector name=a --schedule 2:30": /not both/,
       "--selector state=up --schedule 2:30": /no state "up"/,
       "--all --schedule 25:00": /Invalid schedule "25:00"/,
       "--all --schedule 2:30 --timezone Berlin": /time zone such as/,
-      "--all --schedule 2:30 --keep-last 0": /at least one backup/,
+      "--all --schedule 2:30": /no pool for backups; .*--backups-only.*--pool/,
+      "--all --schedule 2:30 --pool /vms --keep-last 0": /at least one backup/,
       "--all --schedule 2:30 --target near": /no backup target "near"/,
       "--all --schedule 2:30 --pool none": /there is no pool/,
     })
@@ -25,7 +26,7 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
   await virtx("vm create --name web --memory 64MiB --disk size=1MiB");
   for (
     const [flags, isListed] of Object.entries({
-      [`--all --schedule ${(new Date().getHours() + 12) % 24}:30`]: false,
+      [`--all --pool /vms --schedule ${(new Date().getHours() + 12) % 24}:30`]: false,
       "--exclude web": true,
       "--exclude none": false,
       "--disable": true,
@@ -33,12 +34,12 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
   ) {
     const { code, stderr } = await virtx(`backup job set night ${flags}`);
     assert.equal(code, 0);
-    const warning = flags.startsWith("--all") ? "Warning: its backups go to /vms, .*\n" : "";
-    assert.match(stderr, new RegExp(`^${warning}(effect: .*\n)+$`));
+    assert.match(stderr, /^(effect: .*\n)+$/);
     assert.match(stderr, isListed ? /web.* loses? backup job "night"/ : /web.* gains? backup job "night"/);
     assert.equal(/^web$/m.test((await virtx("backup job uncovered -o name")).stdout), isListed, flags);
   }
 
+  assert.match((await virtx("vm update web --backup-every 1d")).stderr, /no pool for backups; .*--backup-pool/);
   const schedule = "--custom virtx.backup-every=1d --custom virtx.backup-pool=/vms/ds/nas";
   assert.equal((await virtx(`vm update web ${schedule}`)).code, 0);
   const unread = "/vms/ds/nas does not answer on this host";

@@ -19,7 +19,7 @@ Deno.test("a backup job names its VMs, and run --wait reports each", async () =>
   for (const name of ["a", "b", "c"]) await virtx(`vm create --name ${name} --memory 64MiB --disk size=1MiB`);
   const later = new Date(Date.now() + 12 * 3_600_000).toISOString().slice(11, 16);
 
-  assert.match(await virtx(`backup job set j --vm a --vm b --schedule ${later}`), /covers 2 VMs/);
+  assert.match(await virtx(`backup job set j --vm a --vm b --pool /vms --schedule ${later}`), /covers 2 VMs/);
   assert.match(await virtx("backup job set j --keep-last 3"), /covers 2 VMs/);
   const first = await results();
   assert.match(first, /^a completed \d{8}-\d{6}\nb completed \d{8}-\d{6}$/);

@@ -42,7 +42,7 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
   const backUp = async (line: string): Promise<string> => (await json(`vm backup ${line}`))[0].backup;
 
   await must(
-    "vm create --name two --memory 64MiB --disk size=1MiB --disk size=1MiB --autostart yes --backup-every 7d " +
+    "vm create --name two --memory 64MiB --disk size=1MiB --disk size=1MiB --autostart yes --backup-every 7d --backup-pool /vms " +
       "--custom env=prod",
   );
   // The schedule's first backup is due at once, and would block whichever step it met.

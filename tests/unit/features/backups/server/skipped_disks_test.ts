@@ -33,7 +33,7 @@ Deno.test("a disk with skip-backup", async (t) => {
   await onDisks("write", 3, 4);
 
   await t.step("is left out by a schedule, whose backup is not partial", async () => {
-    await must("vm update db --backup-every 7d");
+    await must("vm update db --backup-every 7d --backup-pool /vms");
     await until("the scheduled backup", async () => {
       const items: { op: string; state: string }[] = await json("operation list");
       return items.filter(({ op, state }) => op === "VmBackup" && state === "completed")[1];
