@@ -85,6 +85,7 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
         full: false as boolean,
         incremental: false as boolean,
         compress: false as boolean,
+        allowstall: false as boolean,
         exclude: "",
       }}
       fields={() => [
@@ -92,18 +93,25 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
         wasOff ? { key: "incremental", label: "Incremental backup" } : { key: "full", label: "Full backup" },
         { key: "compress", label: "Compress" },
         EXCLUDE,
+        {
+          key: "allowstall",
+          label: "Allow stalls",
+          hint: "It also runs without staging space, so a hung pool stalls the guest.",
+          isAdvanced: true,
+        },
       ]}
-      plan={(body) => ({
+      plan={({ allowstall, ...body }) => ({
         call: call("POST /vms/{uuid}/backups", {
           uuid,
           body: {
             ...body,
             incremental: body.incremental || undefined,
             compress: body.compress || undefined,
+            allowstall: allowstall || undefined,
             exclude: excluded(body.exclude),
           },
         }),
-        words: ["vm", "backup", ...vmWords([vm]), ...flags({ ...body, exclude: excluded(body.exclude) })],
+        words: ["vm", "backup", ...vmWords([vm]), ...flags({ ...body, "allow-stall": allowstall, exclude: excluded(body.exclude) })],
         effects: [
           `Its disks and its definition are copied to ${body.pool}.`,
           (isOff(uuid) ? body.incremental : !body.full) &&
