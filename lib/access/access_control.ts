@@ -3,6 +3,7 @@ import { OIDC_SETTINGS, TOKENS } from "../model/access/kinds.ts";
 import { normalLoginName } from "../model/access/login_name.ts";
 import { guardedEdit, type Mode } from "../model/dry_run.ts";
 import { VirtxError } from "../model/error.ts";
+import type { Message } from "../model/message.ts";
 import type { OidcSettings } from "../model/access/oidc.ts";
 import { type Role, SESSION_PREFIX, type User } from "../model/access/principal.ts";
 import type { VmScope } from "../model/access/vm_scope.ts";
@@ -14,6 +15,7 @@ import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { currentUser } from "./current_user.ts";
 import { countsSnapshots, withSnapshotQuotas } from "./disk_quotas.ts";
+import { endMadeCredentials, makersFor } from "./made_credentials.ts";
 import { People } from "./oidc/people.ts";
 import { SharedList, type SharedListOptions } from "./shared_list.ts";
 import type { AccountState, Proof, StoredTeam, StoredToken } from "./signed_list.ts";
@@ -275,7 +277,8 @@ export class AccessControl implements AsyncDisposable {
       if (lookalike) {
         throw new VirtxError("token_exists", `there is a user "${lookalike.name}", and logins ignore case`);
       }
-      token = withTeamScope(list, token);
+      const makers = makersFor(list, by);
+      token = withTeamScope(list, { ...token, ...makers && { makers } });
       guardedEdit(mode, TOKENS.name, undefined, () => token);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
       return withSnapshotQuotas(list, { ...list, tokens: [...others, token] });
@@ -317,20 +320,24 @@ export class AccessControl implements AsyncDisposable {
   }
 
   /**
-   * Revokes a token.
+   * Revokes a token, with the tokens and invitations that it has made. Returns a warning that names those.
    * @param given its id, its name, or its text. What was in a request may be in logs, so the text has to be
    * revoked too.
    * @throws VirtxError no_such_token; see SharedList.change
    */
-  async revokeToken(given: string, mode?: Mode): Promise<void> {
+  async revokeToken(given: string, mode?: Mode, keepsMade = false): Promise<Message | undefined> {
     const ref = idOfToken(given) ?? given;
+    let warning: Message | undefined;
     await this.#list.change(`Cannot revoke token "${ref}"`, (list) => {
       const isMeant = (token: StoredToken) => isTokenCalled(ref, token);
       const revoked = list.tokens.find((token) => isMeant(token) && this.#isValid(token));
       if (revoked === undefined) throw new VirtxError("no_such_token", "there is none");
       guardedEdit(mode, TOKENS.name, revoked, () => undefined);
-      return { ...list, tokens: list.tokens.filter((token) => !isMeant(token)) };
+      const ended = endMadeCredentials(list, revoked, this.#clock(), keepsMade);
+      warning = ended.warning;
+      return { ...list, tokens: ended.list.tokens.filter((token) => !isMeant(token)) };
     }, mode);
+    return warning;
   }
 
   get logins(): Pick<People, "codeFlow" | "renew" | "useSecret"> {

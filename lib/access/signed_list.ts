@@ -24,6 +24,9 @@ const Amount = z.int().min(0).optional();
 
 const Sha256 = z.string().regex(/^[0-9a-f]{64}$/);
 
+/** See makersFor in made_credentials.ts. */
+const Makers = z.array(z.string()).readonly().optional();
+
 const Token = z.object({
   id: z.string().regex(/^[0-9a-f]{12}$/),
   name: z.string().min(1),
@@ -33,6 +36,7 @@ const Token = z.object({
   expires: Time,
   /** Who made it. */
   by: z.string(),
+  makers: Makers,
   /** For a visitor: how its home names the login that the visit belongs to. */
   visit: z.string().optional(),
   /** SHA-256 of the token in hexadecimal digits. */
@@ -41,7 +45,7 @@ const Token = z.object({
 
 const AccountState = z.looseObject({
   /** Set until the person has chosen a password. */
-  invitation: z.object({ hash: Sha256, expires: Time }).optional(),
+  invitation: z.object({ hash: Sha256, expires: Time, makers: Makers }).optional(),
   /** Who has made the invitation. A stored one may lack it. */
   invitedBy: z.string().optional(),
   /** Set if the invitation only replaces the password. */

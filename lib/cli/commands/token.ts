@@ -145,8 +145,10 @@ export const TOKEN_COMMANDS: readonly Command[] = [
     path: ["token", "revoke"],
     synonyms: ["token delete", "token remove"],
     summary: "Revoke tokens",
-    description: "Within 5 s all hosts reject its users and close their consoles.",
+    description: "Within 5 s all hosts reject its users and close their consoles. The tokens and open " +
+      "invitations that it has made end too, and are named.",
     arguments: [{ name: "token", summary: "Names or ids", kind: "token", many: true }],
+    flags: [{ name: "keep", summary: "Keep the tokens and invitations that it has made" }],
     examples: [{ command: "virtx token revoke ci", summary: "The token of ci" }],
     load: () => import("../run/access/token_revoke.ts"),
   },

@@ -117,16 +117,17 @@ export const ACCOUNTS_CLI: CliFeature = {
       {
         path: ["user", "delete"],
         summary: "Delete an account",
-        description: "Within 5 s all hosts end its sessions and close its consoles. Its VMs stay. It lists " +
-          "the tokens and invitations that the person has made, which stay valid without --revoke.",
+        description: "Within 5 s all hosts end its sessions and close its consoles. Its VMs stay. " +
+          "The tokens and open invitations that the person has made end too, and are named.",
         arguments: [USER],
         flags: [
-          { name: "revoke", summary: "Also end the tokens and invitations that the person has made" },
+          { name: "keep", summary: "Keep the tokens and invitations that the person has made" },
+          { name: "revoke", summary: "End them (default)" },
           { name: "dry-run", summary: "Only show what it would leave or revoke" },
         ],
         examples: [
           { command: "virtx user delete bob --dry-run", summary: "See what depends on the person" },
-          { command: "virtx user delete bob --revoke", summary: "When somebody leaves" },
+          { command: "virtx user delete bob", summary: "When somebody leaves" },
         ],
         load: ofUsers("remove"),
       },

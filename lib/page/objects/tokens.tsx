@@ -11,7 +11,7 @@ import { showForm } from "../parts/form_dialog.tsx";
 import { List, type Offer } from "../parts/list.tsx";
 import { capitalised } from "../parts/states.tsx";
 import { UserName } from "../parts/user_name.tsx";
-import { confirmed, dateText, showSecret, twoLines } from "./common.tsx";
+import { dateText, showSecret, twoLines } from "./common.tsx";
 import { reachFields, reachOf, reachValues, reachWords } from "./memberships.tsx";
 import { ROLE_OPTIONS } from "./scopes.ts";
 import { quotaOffers } from "./quotas.tsx";
@@ -92,14 +92,22 @@ export function Tokens(): JSX.Element {
 }
 
 function revoke({ name }: { readonly name: string }): Offer {
-  return confirmed("Revoke", `token ${name}`, {
-    isDangerous: true,
-    call: call("DELETE /tokens/{name}", { name }),
-    words: ["token", "revoke", name],
-    effects: [
-      "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
-      name === cluster.link.user?.name && "This signs you out.",
-    ],
-    done: `Token ${name} was revoked.`,
-  });
+  const run = (): void =>
+    showForm({
+      title: `Revoke token ${name}?`,
+      action: "Revoke",
+      isDangerous: true,
+      initial: { keep: false as boolean },
+      fields: () => [{ key: "keep", label: "Keep the tokens and invitations that it has made" }],
+      plan: ({ keep }) => ({
+        call: call("DELETE /tokens/{name}", { name, query: keep ? { keep } : {} }),
+        words: ["token", "revoke", name, ...flags({ keep })],
+        effects: [
+          "Within 5 seconds, all hosts reject it and close its sessions and consoles.",
+          name === cluster.link.user?.name && "This signs you out.",
+        ],
+        done: `Token ${name} was revoked.`,
+      }),
+    });
+  return { label: "Revoke", may: "admin", isDangerous: true, run };
 }

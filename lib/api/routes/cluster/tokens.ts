@@ -1,5 +1,4 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type * as z from "zod";
 import { type AccessControl, isTokenCalled, type TokenRequest } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
 import { idOfToken } from "../../../access/token.ts";
@@ -23,6 +22,7 @@ import {
   WhoamiSchema,
 } from "../../../wire/tokens.ts";
 import { type TokenUpdateOptions, TokenUpdateOptionsSchema } from "../../../wire/token_update.ts";
+import * as z from "../../../wire/zod.ts";
 import { roleOf } from "../../pipeline/authorization.ts";
 import type { Endpoints } from "../../pipeline/endpoints.ts";
 import { addObjectChange, ETAG, tagged } from "../../pipeline/object_change.ts";
@@ -182,13 +182,17 @@ export function addTokenOperations(
     path: "/tokens/{name}",
     tag: "Tokens",
     summary: "Revoke a token",
-    description: "Within 5 s no host accepts it any more, and its event streams and consoles end.",
+    description: "Within 5 s no host accepts it any more, and its event streams and consoles end. " +
+      "So do the tokens and open invitations that it has made. A warning names them, and the accounts that stay.",
+    query: z.strictObject({
+      keep: z.enum(["true", "false"]).optional().openapi({ description: "true: what it has made stays valid" }),
+    }),
     answers: { 204: { description: "The token is revoked" } },
     at: o.signer,
     catchUp,
     failures: ["unimplemented", "storage", "unavailable", "timeout"],
     kind: TOKENS,
-  }, ({ name }, mode) => required(`revoke token "${name}"`).revokeToken(name, mode));
+  }, ({ name, query }, mode) => required(`revoke token "${name}"`).revokeToken(name, mode, query.keep === "true"));
 
   endpoints.add({
     id: "Whoami",

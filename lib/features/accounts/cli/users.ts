@@ -2,6 +2,7 @@
 /** The commands with which administrators manage accounts. */
 import { requireChange } from "../../../cli/changes/require_change.ts";
 import { scopeIn } from "../../../cli/changes/scope_input.ts";
+import { eitherFlag } from "../../../cli/changes/either_flag.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -17,7 +18,7 @@ import { requestFor } from "../../../client/routes.ts";
 import { reachText, readableScopeText } from "../../../model/access/scope_text.ts";
 import type { InvitedUser, UserAccount, UserCredentials } from "../../../model/api.gen.ts";
 import { ignoring, VirtxError } from "../../../model/error.ts";
-import { credentialsText } from "../model/left_behind.ts";
+import { credentialsText } from "../../../model/access/credentials_text.ts";
 import { showWarning } from "../../../cli/changes/answer_warning.ts";
 
 export async function invite(context: Context, input: Input): Promise<ExitCode> {
@@ -92,11 +93,11 @@ export async function logOut({ cluster: connect, printer }: Context, input: Inpu
 export async function remove(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const name = input.required("user");
-  const revokes = input.flag("revoke");
+  const revokes = eitherFlag(input, "revoke", "keep") ?? true;
   const isDryRun = input.flag("dry-run");
   // If the user is missing, the deletion says so.
   const made = await cluster.call("GET /users/{name}/credentials", { name }).catch(ignoring("not_found"));
-  const request = { name, query: revokes ? { revoke: true } : {} };
+  const request = { name, query: { revoke: revokes } };
   const answer = isDryRun
     ? await cluster.dryRun(requestFor("DELETE /users/{name}", request))
     : await cluster.send("DELETE /users/{name}", request);
@@ -110,12 +111,8 @@ export async function remove(context: Context, input: Input): Promise<ExitCode> 
     dryrun: isDryRun,
   };
   report(context, name, result, answer, fields);
-  if (text && !revokes && !context.options.quiet) {
-    context.err.line(
-      isDryRun
-        ? "Pass --revoke to end them too."
-        : "End a token with virtx token revoke NAME, and an invitation with virtx user reset NAME.",
-    );
+  if (text && !revokes && !isDryRun && !context.options.quiet) {
+    context.err.line("End a token with virtx token revoke NAME, and an invitation with virtx user reset NAME.");
   }
   return ExitCode.ok;
 }

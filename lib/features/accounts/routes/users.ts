@@ -6,7 +6,7 @@ import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { byName } from "../../../std/by_name.ts";
 import { LOGIN_POLICY, settingsOf, USERS } from "../model/kinds.ts";
-import { credentialsText } from "../model/left_behind.ts";
+import { credentialsText } from "../../../model/access/credentials_text.ts";
 import {
   InvitedUserSchema,
   LoginPolicyOptionsSchema,
@@ -183,12 +183,12 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     method: "delete",
     summary: "Delete an account",
     description: "Within 5 s, its sessions and consoles end at all hosts. " +
-      "A warning names the tokens and invitations that stay valid.",
+      "So do the tokens and open invitations that it has made. A warning names them, and the accounts that stay.",
     query: UserDeleteQuery,
     target: ({ name }) => name,
   }, async ({ name, query, exchange }, mode) => {
-    const revokes = query.revoke === "true";
-    const { made, warning } = await (await users()).delete(name, mode, revokes);
+    const revokes = query.revoke !== "false";
+    const { made, warning } = await (await users()).delete(name, mode, !revokes);
     if (revokes) exchange.note = `revokes ${credentialsText(made) || "nothing"}`;
     return warning;
   });

@@ -57,7 +57,7 @@ export const UserResetQuery = z.strictObject({
   keep_second_factor: option("Only replace the password. The invitation then needs a code of the account"),
 });
 export const UserDeleteQuery = z.strictObject({
-  revoke: option("Also end the tokens and invitations that its person has made; see UserCredentialList"),
+  revoke: option("false: keep the tokens and invitations that its person has made; see UserCredentialList"),
 });
 
 const Credential = z.object({

@@ -9,8 +9,6 @@ import { msg } from "../../../model/message.ts";
 import type { Session } from "./login_record.ts";
 import { PasswordHash } from "./passwords.ts";
 
-export const INVITATION_MS = 3 * 86_400_000;
-
 export type Account = StoredToken & { readonly account: AccountState };
 
 /** The value of an account's secret. `recovery` has the hashes of its recovery codes. */

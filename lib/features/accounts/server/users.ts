@@ -2,6 +2,7 @@
 /** What administrators do with accounts. The changes need a CA holder, and throw as SharedList.change. */
 import type { AccessControl, TokenRequest } from "../../../access/access_control.ts";
 import { withSnapshotQuotas } from "../../../access/disk_quotas.ts";
+import { credentialsMadeBy, endMadeCredentials, INVITATION_MS, leftBehindWarning, makersFor } from "../../../access/made_credentials.ts";
 import type { AccountState } from "../../../access/signed_list.ts";
 import { withTeamScope } from "../../../access/team_members.ts";
 import { newToken } from "../../../access/token.ts";
@@ -17,17 +18,11 @@ import {
   accountCalled,
   accountsIn,
   accountTypedAs,
-  INVITATION_MS,
   newEpoch,
   withAccount,
   withoutSessions,
 } from "./account.ts";
-import {
-  credentialsMadeBy,
-  lastAdministratorWarning,
-  leftBehindWarning,
-  withoutCredentials,
-} from "./departure.ts";
+import { lastAdministratorWarning } from "./departure.ts";
 import { changePolicy } from "./login_policy.ts";
 import { isLocked } from "./login_record.ts";
 import type { LoginRecords } from "./login_records.ts";
@@ -178,20 +173,16 @@ export class Users {
     }, mode);
   }
 
-  /** @param revokes whether the tokens and invitations that its person has made end with it */
-  async delete(name: string, mode: Mode, revokes = false): Promise<Deleted> {
+  /** @param keepsMade whether the tokens and invitations that its person has made stay valid */
+  async delete(name: string, mode: Mode, keepsMade = false): Promise<Deleted> {
     let deleted: Deleted | undefined;
     await this.#o.writer.changeAccount(`Cannot delete user "${name}"`, (list) => {
       const account = accountCalled(list, name);
       guardedEdit(mode, USERS.name, settingsOf(account), () => undefined);
-      const made = credentialsMadeBy(list, account, this.#o.clock());
-      const rest = { ...list, tokens: list.tokens.filter((token) => token !== account) };
-      const next = withSnapshotQuotas(list, revokes ? withoutCredentials(rest, made) : rest);
-      const warning = allWarnings([
-        lastAdministratorWarning(account, list, next),
-        !revokes && leftBehindWarning(account, made),
-      ]);
-      deleted = { id: account.id, made, warning };
+      const ended = endMadeCredentials(list, account, this.#o.clock(), keepsMade);
+      const next = withSnapshotQuotas(list, { ...list, tokens: ended.list.tokens.filter((token) => token !== account) });
+      const warning = allWarnings([lastAdministratorWarning(account, list, next), ended.warning]);
+      deleted = { id: account.id, made: ended.made, warning };
       return { list: next, id: account.id, value: undefined };
     }, mode);
     const result = deleted as Deleted;
@@ -205,7 +196,8 @@ export class Users {
   }
 
   #invited(hash: string, invitedBy: string, disabled: boolean | undefined): AccountState {
-    const invitation = { hash, expires: this.#o.clock() + INVITATION_MS };
+    const makers = makersFor(this.#o.access.list.current, invitedBy);
+    const invitation = { hash, expires: this.#o.clock() + INVITATION_MS, ...makers && { makers } };
     return { ...newEpoch(), invitation, invitedBy, ...disabled && { disabled } };
   }
 }

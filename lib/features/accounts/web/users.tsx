@@ -17,7 +17,7 @@ import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
 import { closeDialog } from "../../../page/parts/overlays.tsx";
 import { capitalised } from "../../../page/parts/states.tsx";
-import { credentialsText } from "../model/left_behind.ts";
+import { credentialsText } from "../../../model/access/credentials_text.ts";
 import { FREE_FAILURES } from "../model/wrong_codes.ts";
 import { policyOffers } from "./policy.ts";
 
@@ -239,15 +239,15 @@ function remove(user: UserAccount): Offer {
       title: `Delete user ${user.name}?`,
       action: "Delete",
       isDangerous: true,
-      initial: { revokes: false as boolean },
-      fields: () => [made !== "" && { key: "revokes", label: `Also revoke ${made}` }],
-      plan: ({ revokes }) => ({
-        call: call("DELETE /users/{name}", { name: user.id, query: revokes ? { revoke: true } : {} }),
-        words: ["user", "delete", user.name, ...revokes ? ["--revoke"] : []],
+      initial: { keep: false as boolean },
+      fields: () => [made !== "" && { key: "keep", label: `Keep ${made}` }],
+      plan: ({ keep }) => ({
+        call: call("DELETE /users/{name}", { name: user.id, query: { revoke: !keep } }),
+        words: ["user", "delete", user.name, ...keep ? ["--keep"] : []],
         effects: [
           SESSIONS_END,
           "Its VMs stay.",
-          revokes && "Programs that use a revoked token stop working.",
+          made !== "" && !keep && "Programs that use a revoked token stop working.",
           isOwn(user) && SIGNS_OUT,
         ],
         done: `User ${user.name} was deleted.`,

@@ -244,7 +244,7 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
     assert.equal((await logIn(nextCode())).code, 0);
     await root.must(`${virtx} logout`);
     const screen = await openScreen(await page.context().newPage(), await lab.uuidOf("web"));
-    assert.match(await root.must("virtx user delete ada --revoke"), /deleted, with the token "of-ada"/);
+    assert.match(await root.must("virtx user delete ada"), /deleted, with the token "of-ada"/);
     await screen.closed();
     assert.doesNotMatch(await root.must("virtx token list"), /of-ada/);
     await page.getByLabel("User name").waitFor();

@@ -62,14 +62,40 @@ Deno.test("a deletion names what the person has made, also by a token, and revok
   const dora = await users.reset("dora", { by: "local" }, {});
 
   assert.equal(
-    String((await users.delete("ada", { isDryRun: true })).warning),
+    String((await users.delete("ada", { isDryRun: true }, true)).warning),
     'what "ada" has made stays valid: the tokens "ci", "spare" and the invitations for "bob", "carl"',
   );
-  assert.equal((await users.delete("ada", {}, true)).warning, undefined);
+  assert.match(String((await users.delete("ada", {})).warning), /has made ends too: the tokens "ci", "spare" and/);
   assert.deepEqual([...kept, ...made].map((text) => !!access.userOf(text)), [true, true, false, false]);
   for (const { code } of [bob, carl]) await assert.rejects(site.accept(code), WRONG);
   assert.equal((await users.describe(users.get("bob"))).state, "expired");
   await site.accept(dora.code);
+});
+
+Deno.test("a revocation ends what the token has made, also past a token that is gone, and names what stays", async () => {
+  await using site = await accountHosts();
+  const { users, access } = site.virt1;
+  const token = async (name: string, by: string) =>
+    (await access.createToken({ name, role: "admin", expires: site.time.now + 1e9, by })).text;
+  await token("stolen", "local");
+  await token("between", "stolen");
+  const heir = await token("heir", "between");
+  const open = await users.invite({ name: "open", role: "admin", by: "between" }, {});
+  const enrolled = await users.invite({ name: "enrolled", role: "admin", by: "between" }, {});
+  await site.accept(enrolled.code);
+  const ofPerson = await token("of-person", `enrolled#${enrolled.account.id}`);
+
+  assert.match(String(await access.revokeToken("between", {}, true)), /stays valid: the token "heir"/);
+  await token("between", "local");
+  assert.equal(await access.revokeToken("between"), undefined, "a namesake has made nothing");
+  assert.ok(access.userOf(heir));
+  assert.equal(
+    String(await access.revokeToken("stolen")),
+    'what "stolen" has made ends too: the token "heir" and the invitation for "open"; ' +
+      'the accounts that "stolen" has invited stay: "enrolled"',
+  );
+  assert.deepEqual([heir, ofPerson].map((text) => !!access.userOf(text)), [false, true]);
+  await assert.rejects(site.accept(open.code), WRONG);
 });
 
 Deno.test("the last administrator who can log in is warned of a demotion, a suspension and a deletion", async () => {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { UserCredentials } from "../../../model/api.gen.ts";
-import { listed } from "../../../std/listed.ts";
+import type { UserCredentials } from "../api.gen.ts";
+import { listed } from "../../std/listed.ts";
 
 /** A warning has to fit into a header. */
 const NAMED_MAX = 20;
