@@ -193,6 +193,7 @@ const List = z.object({
   requiresSecondFactor: z.boolean().optional(),
   loginRules: LoginRules.optional(),
   teams: z.array(Team.optional().catch(undefined)).optional(),
+  formerTeamTags: z.array(z.object({ name: z.string(), value: z.string() })).optional(),
   revoked: z.array(RevokedHost),
   /** Ignored if a later version has changed it: the rest of the list still counts. */
   oidc: Oidc.optional().catch(undefined),
@@ -211,6 +212,8 @@ export interface AccessList {
   readonly writes?: readonly string[];
   readonly tokens: readonly StoredToken[];
   readonly teams?: readonly StoredTeam[] | undefined;
+  /** The tags of deleted teams that have left VMs or data. */
+  readonly formerTeamTags?: readonly NonNullable<VmScope["custom"]>[] | undefined;
   readonly revoked: readonly RevokedHost[];
   /** Whether browsers are refused API tokens, which have no second factor. */
   readonly requiresSecondFactor?: boolean | undefined;
@@ -278,6 +281,7 @@ export function readSignedList(
     revoked,
     ...(list.writes && { writes: list.writes }),
     ...(list.teams && { teams: list.teams.filter((team) => team !== undefined) }),
+    ...(list.formerTeamTags && { formerTeamTags: list.formerTeamTags }),
     ...(list.requiresSecondFactor && { requiresSecondFactor: true }),
     ...(list.loginRules && { loginRules: list.loginRules }),
     ...(oidc && { oidc }),

@@ -13,6 +13,7 @@ import type { ServerFeature } from "../../daemon/feature.ts";
 import { once } from "../../std/once.ts";
 import { addTeamOperations } from "./routes/teams.ts";
 import { CLAIM_LISTS } from "./schema/claims.ts";
+import { leftoversOf } from "./server/leftovers.ts";
 import { Teams } from "./server/teams.ts";
 
 export const teamsFeature: ServerFeature<() => Teams> = {
@@ -27,7 +28,7 @@ export const teamsFeature: ServerFeature<() => Teams> = {
       return await (await claims()).answer(id, exchange, admit);
     };
     return once(() =>
-      new Teams({ access: requireSecured(core.access, "use teams"), lists: lists(), clock, log })
+      new Teams({ access: requireSecured(core.access, "use teams"), lists: lists(), leftovers: async (tag) => await leftoversOf(await api, tag), clock, log })
     );
   },
 

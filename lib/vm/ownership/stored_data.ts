@@ -135,6 +135,16 @@ export class StoredData {
     return seen.filter((one) => one !== undefined);
   }
 
+  /**
+   * The owners of all backups, detached disks and entries in the trash, where those are recorded.
+   * @throws VirtxError storage_unavailable: a pool hangs
+   */
+  async allOwners(): Promise<readonly Scoped[]> {
+    const vms = await vmsWithData(this.#o);
+    if (vms === undefined) throw new VirtxError("storage_unavailable", msg`a pool does not answer`);
+    return [...(await this.owners.ofAll(vms)).values()].filter((owner) => owner !== undefined);
+  }
+
   /** The definition in a template, or undefined for any other image. */
   async template(image: string): Promise<Vmdef | undefined> {
     const read = () => this.#o.storage.images.template(image);

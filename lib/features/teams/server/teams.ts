@@ -11,7 +11,8 @@ import { TEAMS } from "../../../model/access/kinds.ts";
 import { mergedScope } from "../../../model/access/vm_scope.ts";
 import type { Team, TeamMember } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode, type SetMode } from "../../../model/dry_run.ts";
-import { VirtxError } from "../../../model/error.ts";
+import { orFailure, VirtxError } from "../../../model/error.ts";
+import { msg } from "../../../model/message.ts";
 import type { ClusterObjects } from "../../../registry/cluster_objects.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
@@ -20,6 +21,7 @@ import { listed } from "../../../std/listed.ts";
 import { withTeamTag } from "../model/hand_over.ts";
 import type { ClaimList } from "../schema/claims.ts";
 import type { TeamOptions } from "../schema/teams.ts";
+import type { Leftovers } from "./leftovers.ts";
 
 /** Every host reads the access list all the time, so it is kept small. */
 const TEAMS_MAX = 200;
@@ -27,6 +29,7 @@ const TEAMS_MAX = 200;
 export interface TeamsOptions {
   readonly access: Pick<AccessControl, "list">;
   readonly lists: Pick<ClusterObjects<ClaimList | undefined>, "change">;
+  readonly leftovers: Leftovers;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -64,6 +67,19 @@ export class Teams {
   /** Creates or changes a team. @throws VirtxError already_exists, conflict */
   async set(name: string, options: TeamOptions, by: string, mode: SetMode): Promise<void> {
     const fresh = { id: newTokenId(), name, created: this.#o.clock(), by };
+    const scopeAfter = (before: StoredTeam | undefined) =>
+      withTeamTag(name, mergedScope(options.reset_scope ? undefined : before?.scope, options.scope ?? {}));
+    const { current } = this.#o.access.list;
+    const { custom: tag } = scopeAfter(current.teams?.find((team) => team.name === name));
+    const isFormer = current.formerTeamTags?.some((former) => isSameData(former, tag));
+    const inherited = isFormer && !options.adopt ? await this.#o.leftovers(tag) : [];
+    if (inherited.length > 0) {
+      throw new VirtxError(
+        "conflict",
+        msg`Cannot save team "${name}": it would get the VMs, backups or trash that a deleted team with its tag has
+          left (${listed(inherited)}); choose another name, or pass --adopt`,
+      );
+    }
     await this.#o.access.list.change(`Cannot save team "${name}"`, (list) => {
       const { teams = [] } = list;
       const before = teams.find((team) => team.name === name);
@@ -71,18 +87,21 @@ export class Teams {
       if (!before && teams.length >= TEAMS_MAX) {
         throw new VirtxError("conflict", `there are already ${TEAMS_MAX} teams`);
       }
-      const kept = options.reset_scope ? undefined : before?.scope;
-      const scope = withTeamTag(name, mergedScope(kept, options.scope ?? {}));
+      const scope = scopeAfter(before);
       const rival = teams.find((team) => team !== before && isSameData(team.scope.custom, scope.custom));
       if (rival) throw new VirtxError("conflict", `team "${rival.name}" already has that tag`);
       const team = guardedEdit(mode, TEAMS.name, before, () => ({ ...before ?? fresh, scope }));
-      return withSnapshotQuotas(list, withTeam(list, team));
+      const formerTeamTags = list.formerTeamTags?.filter((former) => !isSameData(former, tag));
+      return withSnapshotQuotas(list, { ...withTeam(list, team), formerTeamTags });
     }, mode);
   }
 
   /** Its expired tokens go with it. @throws VirtxError no_such_team, conflict */
   async delete(name: string, mode: Mode): Promise<void> {
-    const { access, lists, log } = this.#o;
+    const { access, lists, leftovers, log } = this.#o;
+    const tag = access.list.current.teams?.find((team) => team.name === name)?.scope.custom;
+    const left = tag && !mode.isDryRun ? await orFailure(leftovers(tag)) : [];
+    const formerTags = tag && (left instanceof VirtxError || left.length > 0) ? [tag] : [];
     let id = "";
     await access.list.change(`Cannot delete team "${name}"`, (list) => {
       const team = teamCalled(list, name);
@@ -94,7 +113,8 @@ export class Teams {
       id = team.id;
       const teams = list.teams?.filter((other) => other !== team);
       const tokens = list.tokens.filter((token) => token.team !== name);
-      return withSnapshotQuotas(list, { ...list, teams, tokens });
+      const formerTeamTags = [...list.formerTeamTags ?? [], ...formerTags];
+      return withSnapshotQuotas(list, { ...list, teams, tokens, formerTeamTags });
     }, mode);
     if (mode.isDryRun) return;
     await lists.change(id, () => undefined)

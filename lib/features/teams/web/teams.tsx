@@ -65,6 +65,7 @@ async function edit(listed?: Team): Promise<void> {
     // Among several networks, the wrong one would join the team to others.
     ...network && !another && { net: network.name },
     private: old ? !!old.scope.private : true,
+    adopt: false as boolean,
   };
   const completed = (values: typeof initial): Parameters<typeof scopeOf>[0] => ({
     ...values,
@@ -86,15 +87,16 @@ async function edit(listed?: Team): Promise<void> {
           }
           : field
       ),
+      { key: "adopt", label: "Adopt a deleted team's VMs", isAdvanced: true },
     ],
     plan(values) {
-      const { name } = values;
+      const { name, adopt } = values;
       const { scope, words } = scopeOf(completed(values));
-      const change = call("PUT /teams/{name}", { name, body: { scope, reset_scope: true } }, etag);
+      const change = call("PUT /teams/{name}", { name, body: { scope, reset_scope: true, ...adopt && { adopt } } }, etag);
       const [_flag, _role, ...scopeFlags] = words;
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /teams")).items),
-        words: ["team", ...old ? ["update", name, "--reset-scope"] : ["create", name], ...scopeFlags],
+        words: ["team", ...old ? ["update", name, "--reset-scope"] : ["create", name], ...scopeFlags, ...adopt ? ["--adopt"] : []],
         effects: [
           `Scope: ${scopeWords(scope)}.`,
           scope?.networks?.length === 0 && "Its VMs can have no network, unless you grant it one.",

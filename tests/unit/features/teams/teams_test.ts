@@ -168,11 +168,23 @@ Deno.test("a team gives its members one scope, quota and set of images", async (
     assert.match(await must(`apply ${file} --dry-run`), /^0 to create, 0 to change, 0 to delete/);
   });
 
-  await step("a team of a reused name gets none of the earlier one's images", async () => {
+  await step("a team of a reused name only gets the earlier one's VMs on request, and never its images", async () => {
     await fails("team delete blue", /first remove its members: token "ada", token "bob", token "watch"/);
     await must("token revoke ada bob watch");
     assert.match(await must("team delete blue"), /"blue" loses access to VM db/);
-    assert.match(await must("team create blue"), /"blue" gains access to VM db/);
+    await fails("team create blue", /a deleted team with its tag has left \(.*db.*\); .*--adopt/);
+    await fails("team create heir --tag team=blue", /--adopt/);
+    assert.match(await must("team create blue --adopt"), /"blue" gains access to VM db/);
     assert.deepEqual(await (await member("ada", "--role operator --team blue")).images(), []);
+  });
+
+  await step("a deleted VM in the trash keeps its team's name from being reused", async () => {
+    await must("team create brief");
+    await must("vm create payroll --memory 64MiB --disk size=1MiB --tag team=brief");
+    await must("vm delete payroll --storage --yes");
+    await must("team delete brief");
+    await fails("team create brief", /has left \(payroll\)/);
+    await must("trash empty payroll --yes");
+    await must("team create brief");
   });
 });
