@@ -218,7 +218,7 @@ export async function planUpdate(
   const changes = [...diffDefinitions(old, def, site.audience)];
   const common = { changes, uuid, host: read.host, owner: owner ?? "", vm: plan, needs: networkNeeds(def) };
   if (changes.length === 0) return { ...common, action: "none", phases: {} };
-  const removals = unnamedRemovals(old, def, {}, false), loss = removals.find(({ losesData }) => losesData);
+  const removals = unnamedRemovals(old, def, {}), loss = removals.find(({ losesData }) => losesData);
   if (loss) {
     throw new VirtxError(
       "conflict",

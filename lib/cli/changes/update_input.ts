@@ -14,7 +14,7 @@ import { definitionFromFlags } from "../definition/flags.ts";
 import { unnamedRemovals, withoutDoneRemovals } from "../definition/removals.ts";
 import { sanitize } from "../output/sanitize.ts";
 import { definitionFlags, definitionReader, hasAny } from "./definition_input.ts";
-import { canAsk, confirm } from "./prompt.ts";
+import { confirm } from "./prompt.ts";
 import { withFreePaths } from "./update.ts";
 
 /** What the file and the flags of `vm update` ask for. */
@@ -46,16 +46,10 @@ export async function requestedUpdate(
   });
   for (const note of context.options.quiet ? [] : existing.notes.keys()) context.err.line(sanitize(note));
   const confirmRemovals = async (): Promise<boolean> => {
-    // Scripts that edit an export remove devices this way.
-    const isScripted = existing.namesItsDisks && !canAsk(context);
-    const removals = readFile ? unnamedRemovals(old, after, flags, isScripted && input.flag("storage")) : [];
-    if (removals.length === 0 || input.flag("yes")) return true;
+    const removals = readFile ? unnamedRemovals(old, after, flags) : [];
+    if (removals.length === 0) return true;
     const lacks = sanitize(`The file leaves out ${removals.map(({ what }) => what).join(", ")}.`);
-    if (!isScripted || removals.some(({ losesData }) => losesData)) {
-      return await confirm(context, `${lacks} Remove from ${sanitize(vm.name)}?`, false);
-    }
-    context.err.line(`warning: ${lacks} Removing from ${sanitize(vm.name)}.`);
-    return true;
+    return await confirm(context, `${lacks} Remove from ${sanitize(vm.name)}?`, input.flag("yes"));
   };
   // The host chooses the model. It is looked up here to see whether the VM has it already.
   const cpu = after.cpudef.model === CLUSTER_CPU

@@ -37,8 +37,6 @@ interface MatchFlags {
 export class ExistingVm {
   /** Where the VM stays different from the file. */
   readonly notes = new Map<string, IgnoredChoice | undefined>();
-  /** Whether the file gives the current path of every disk that stays, as an export does. */
-  namesItsDisks = true;
   readonly #old: Vmdef;
   readonly #flags: MatchFlags;
   readonly #formerPaths: readonly FormerPath[];
@@ -75,7 +73,6 @@ export class ExistingVm {
     const { image, source: _source, linked: _linked, backup: _backup, ...given } = draft.given;
     if (image !== undefined) this.#noteImage(disk, image);
     const { path } = disk, place = given.path ?? draft.pool ?? path;
-    if (given.path !== path) this.namesItsDisks = false;
     if (isFormer && place !== path && !ownsStorage(disk)) {
       this.notes.set(
         `The disk stays at ${path}. Its former file ${place} has older data, and is not attached.`,

@@ -14,22 +14,14 @@ export interface Removal {
   readonly losesData?: boolean;
 }
 
-/**
- * The removals that no flag names.
- * @param anyDisk whether a flag allows the removal of all disks
- */
-export function unnamedRemovals(
-  old: Vmdef,
-  def: Vmdef,
-  flags: DefinitionFlags,
-  anyDisk: boolean,
-): readonly Removal[] {
+/** The removals that no flag names. */
+export function unnamedRemovals(old: Vmdef, def: Vmdef, flags: DefinitionFlags): readonly Removal[] {
   const [diskAt, netAt] = [matchDisks(allDisks(old), allDisks(def)), matchNets(old.nets, def.nets)];
   const losesData = allDisks(def).some((disk, at) =>
     diskAt[at] === -1 && ownsStorage(disk) && disk.size > 0 && (disk.source ?? disk.backup) === undefined
   );
   const disks = allDisks(old).filter((disk, at) =>
-    !anyDisk && !diskAt.includes(at) && disk.path !== "" && disk.device !== DiskDevice.cdrom &&
+    !diskAt.includes(at) && disk.path !== "" && disk.device !== DiskDevice.cdrom &&
     !flags.removeDisk?.some((name) => namesOfDisk(disk).includes(name))
   );
   const nets = old.nets.filter((net, at) =>
@@ -41,6 +33,8 @@ export function unnamedRemovals(
   const mappings = flags.hardware?.mappings ? [] : old.mappings ?? [];
   const cloudInit = Object.keys(old.cloud_init ?? {})
     .filter((key) => !(key in { ...def.cloud_init, ...flags.cloudInit }));
+  const isUnprotected = old.deletion_protection && !def.deletion_protection &&
+    flags.hardware?.deletion_protection === undefined;
   return [
     ...disks.map(({ path }) => ({ what: `disk ${path}`, losesData })),
     ...nets.map((net) => ({ what: `NIC ${net.mac} on ${networkOf(net) ?? net.name}` })),
@@ -49,6 +43,7 @@ export function unnamedRemovals(
     ...cloudInit.map((key) => ({ what: `cloud_init.${key}` })),
     ...old.user_data && !def.user_data && !flags.hardware?.user_data ? [{ what: "the user-data" }] : [],
     ...custom.map(({ name }) => ({ what: `custom field ${name}` })),
+    ...isUnprotected ? [{ what: "the deletion protection" }] : [],
   ];
 }
 

@@ -258,7 +258,7 @@ Deno.test("vm update with a file", async (t) => {
     assert.equal(await disksOf("app"), "disk0=3 disk2=4 disk3=5 disk4=6");
   });
 
-  await t.step("a script can still remove a disk from an export, but not lose data unasked", async () => {
+  await t.step("an export only removes what it lacks after a confirmation, also in a script", async () => {
     await must(`vm create ${file("script", [1, 2])} --tpm`);
     const data = await exported("script");
     const update = (change: object) => virtx(`vm update script ${write(toYaml({ ...data, ...change }))}`);
@@ -268,7 +268,10 @@ Deno.test("vm update with a file", async (t) => {
     );
     assert.equal((await update({ tpm: false })).code, 64);
     assert.equal((await update({ disks: [{ path: "/vms/ds/empty.raw", size: "1MiB" }] })).code, 64);
-    assert.match((await update({ disks: data.disks.slice(0, 1) })).text, /warning: .*disk1.qcow2/);
-    assert.equal(await disksOf("script"), "disk0=1");
+    await must("vm update script --disk size=3MiB --tag team=red --deletion-protection yes");
+    assert.match((await update({})).text, /leaves out disk \S+disk2.qcow2, custom field team, the deletion protection\. .*--yes/);
+    await must("vm update script --deletion-protection no");
+    await must(`vm update script ${write(toYaml(data))} --yes`);
+    assert.equal(await disksOf("script"), "disk0=1 disk1=2");
   });
 });
