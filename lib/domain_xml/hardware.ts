@@ -4,6 +4,7 @@ import type { Hardware } from "../model/vm_fields.ts";
 import { GIANT_PAGE_MIB, VIDEO_MODELS, type VideoModel } from "../model/hardware.ts";
 import type { Vmdef } from "../model/vm.ts";
 import { given } from "../std/given.ts";
+import { removeOpenGl } from "./devices/opengl.ts";
 import { readBootOrder } from "./boot_order.ts";
 import { readCloudInitSecret, writeCloudInitSecret } from "./cloud_init.ts";
 import { readCpuTuning, writeCpuTuning } from "./cpu_tuning.ts";
@@ -77,13 +78,14 @@ function readVideo(devices: XmlElement | undefined): VideoModel | undefined {
   return VIDEO_MODELS.find((model) => model !== "virtio" && model === type);
 }
 
-/** The memory and the driver of a card only fit its old model. It keeps its place on the bus. */
+/** The memory, the driver and the acceleration of a card only fit its old model. It keeps its place on the bus. */
 function writeVideo(devices: XmlNode, type: VideoModel): void {
   const old = devices.child("video");
   const parts = type === "none"
     ? [element("model", { type })]
     : [element("model", { type, heads: 1, primary: "yes" }), child(old, "address")];
   devices.put(old, element("video", {}, ...parts));
+  removeOpenGl(devices);
 }
 
 function writeSerialPorts(devices: XmlNode, def: Vmdef): void {

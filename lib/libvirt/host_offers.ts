@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Learns what a host offers (model/definition/host_offer.ts), and keeps that up to date for this host. */
 import type { Logger } from "../diagnostics/log.ts";
+import { GPU_PART } from "../domain_xml/devices/opengl.ts";
 import { parseCapabilities } from "../domain_xml/host/capabilities.ts";
 import { missingParts } from "../domain_xml/host/missing_parts.ts";
 import {
@@ -26,7 +27,10 @@ interface LocalLibvirt extends OfferingLibvirt {
   readonly libvirtVersion: number;
 }
 
-/** What changes when a package of QEMU, firmware or swtpm is installed or removed, beside the emulator. */
+/** It only exists with a GPU that has a driver. */
+const GPU_DEVICES = "/dev/dri";
+
+/** What changes when a package of QEMU, firmware or swtpm, or a GPU, comes or goes, beside the emulator. */
 const WATCHED_PATHS: readonly string[] = [
   "/usr/lib/x86_64-linux-gnu/qemu",
   "/usr/lib/aarch64-linux-gnu/qemu",
@@ -36,6 +40,7 @@ const WATCHED_PATHS: readonly string[] = [
   "/etc/qemu/firmware",
   "/usr/bin/swtpm",
   "/usr/bin/swtpm_setup",
+  GPU_DEVICES,
 ];
 
 /** How long an offer is used while those paths stay the same, and how long for a refusal. */
@@ -110,7 +115,8 @@ export class HostOffers {
     const earlyStamp = this.#stamp(before?.emulator);
     const listed = await learnOffer(this.#libvirt).catch(ignoring("refused"));
     const stamp = listed?.emulator === before?.emulator ? earlyStamp : this.#stamp(listed?.emulator);
-    const learned = listed && withMissing(listed, await this.#probe(listed.emulator, stamp));
+    const gpu = changeMark(GPU_DEVICES) === "absent" ? [GPU_PART] : [];
+    const learned = listed && withMissing(listed, [...await this.#probe(listed.emulator, stamp), ...gpu]);
     const isUnchanged = before !== undefined && isSameData(published(before), learned);
     const offer = isUnchanged ? before : learned && { ...learned, lacksLoader };
     this.#known = { offer, stamp, at: performance.now() };

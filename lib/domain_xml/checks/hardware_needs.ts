@@ -5,6 +5,7 @@ import { DiskBus, enumName, Firmware, NetModel } from "../../model/enums.ts";
 import { isKeptDisk, isKeptNet } from "../../model/definition/kept.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { CONTROLLERS } from "../devices/alias.ts";
+import { GPU_PART, rendersOnGpu } from "../devices/opengl.ts";
 import { machineOf } from "../machine.ts";
 import { attribute, child, children, descend, trimmedText, type XmlElement } from "../xml/element.ts";
 import { ifReadable } from "../xml/if_readable.ts";
@@ -64,7 +65,7 @@ export function partsOf(device: XmlElement): readonly string[] {
     case "video":
       return part("video", attribute(child(device, "model"), "type"));
     case "graphics":
-      return part("graphics", type);
+      return [...part("graphics", type), ...rendersOnGpu(device) ? [GPU_PART] : []];
     case "tpm":
       return part("tpm", attribute(child(device, "backend"), "type"));
     case "sound":

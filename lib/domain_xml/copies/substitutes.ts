@@ -9,6 +9,7 @@ import { DiskBus, Firmware } from "../../model/enums.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { hardwareNeedsInXml, partsOf } from "../checks/hardware_needs.ts";
 import type { DomainContext } from "../context.ts";
+import { removeOpenGl } from "../devices/opengl.ts";
 import { NO_LISTENER } from "../devices/screens.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
 import { attribute, child, element } from "../xml/element.ts";
@@ -55,6 +56,9 @@ export function withSubstitutes(
     if (kind === "firmware" && model === "bios") {
       os?.set("firmware", undefined); // QEMU's own is the same, so the guest sees no difference
       os?.remove(os.child("firmware"));
+    } else if (kind === "gpu") {
+      if (devices) removeOpenGl(devices);
+      warnings.push(`this host does not have ${what}, so the VM does without 3D acceleration`);
     } else if (substitute !== undefined) {
       if (kind === "machine") os?.child("type")?.set("machine", substitute);
       for (const device of users) if (devices) replace(devices, device, substitute);

@@ -62,6 +62,7 @@ const PARTS: Readonly<Record<string, PartKind>> = {
   tpm: { field: "vmdef.tpm", noun: "TPM", remedy: msg`install swtpm and its tools, or do without a TPM` },
   video: { field: "vmdef.video", noun: "video card", remedy: msg`choose another card` },
   graphics: { field: "vmdef", noun: "display", remedy: EDIT },
+  gpu: { field: "vmdef.video", noun: "GPU", remedy: msg`choose another video card, which has no acceleration` },
   bus: { field: "vmdef.disks", noun: "disk bus", remedy: msg`choose another bus` },
   scsi: { field: "vmdef.disks", noun: "SCSI controller", remedy: msg`choose another bus` },
   driver: { field: "vmdef.disks", noun: "disk driver", remedy: msg`install QEMU's module for it` },
@@ -120,6 +121,7 @@ function partLack(part: string, chipset: string, offer: HostOffer): HardwareLack
   const lack = { kind, model, field, what: `the ${noun} ${model}`, remedy };
   const other = Object.keys(offer.missing).find((one) => !isMissing(offer, one, part));
   const onChipset = other === undefined ? "" : ` for the chipset ${chipset}`;
+  if (kind === "gpu") return { ...lack, what: "a GPU for OpenGL" };
   if (kind === "bus") return { ...lack, what: lack.what + onChipset };
   if (part === "firmware:efi") {
     const what = `UEFI firmware${onChipset}`;

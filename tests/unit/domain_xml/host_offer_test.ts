@@ -157,3 +157,17 @@ Deno.test("placement refuses a host by its offer, passes one without, and only r
   const proxmox = { ...ON_IDE, firmware: Firmware.uefi, machine: "pc" };
   assert.deepEqual(ranking(proxmox, "replaceable"), ["old true", "reduced true"]);
 });
+
+Deno.test("a VM with OpenGL needs a GPU, and loses only its acceleration without one", () => {
+  const offer = { ...RHEL, missing: { q35: ["gpu:opengl"] } };
+  const card = "<video><model type='virtio'><acceleration accel3d='yes'/></model></video>";
+  for (const display of ["<graphics type='egl-headless'/>", "<graphics type='spice'><gl enable='yes'/></graphics>"]) {
+    const xml = domain("q35", display + card);
+    assert.deepEqual(lacksOf(xml, offer), ["a GPU for OpenGL"]);
+    const fitted = withSubstitutes(xml, { offer });
+    assert.match(fitted.warnings.join(), /does without 3D acceleration/);
+    assert.doesNotMatch(fitted.xml, /egl|<gl|accel/);
+    assert.match(fitted.xml, /<model type='virtio'/);
+    assert.equal(fitted.xml.includes("spice"), display.includes("spice"));
+  }
+});
