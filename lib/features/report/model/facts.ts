@@ -48,6 +48,8 @@ export interface LocalBackup extends Pick<Backup, "vm" | "pool" | "taken" | "tes
   readonly isTrusted: boolean;
   /** The paths of the disks and files of its VM that are not in it. */
   readonly lacks: readonly string[];
+  /** Those of them that have `skip_backup`. */
+  readonly skipped: readonly string[];
 }
 
 export function valueOf<T>(known: Known<T>): T | undefined {

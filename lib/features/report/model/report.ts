@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /**
- * Draws the report's conclusions. It says "found" only of a copy that is known to be there with all disks,
- * and "none" only if every place that could have one has answered.
+ * Draws the report's conclusions. It says "found" only of a copy that is known to be there with all disks
+ * that the VM wants backed up, and "none" only if every place that could have one has answered.
  */
 import { type Facts, valueOf } from "./facts.ts";
 import { type LoginRule, loginRulesOf } from "./login_rules.ts";
@@ -45,7 +45,11 @@ export function buildReport(facts: Facts): Report {
   const places = placesOf(facts);
   const safe = places.filter(({ isImmutable }) => isImmutable === true);
   const drillGaps = gapsIn(places.filter(({ hasDrills }) => hasDrills));
+  // A VM's latest backup says which disks are left out on purpose.
+  const oldestFirst = valueOf(facts.backups)?.items.toSorted((a, b) => a.taken - b.taken);
+  const skippedOf = new Map(oldestFirst?.map(({ vm, skipped }) => [vm, skipped]));
   const vms = facts.vms.map(({ uuid, name }): VmReport => {
+    const skipped = skippedOf.get(uuid) ?? [];
     const undecided = places.flatMap(({ isImmutable, copies, gap }) =>
       typeof isImmutable === "string" && (gap || copies?.get(uuid)?.length) ? isImmutable : []
     );
@@ -53,8 +57,8 @@ export function buildReport(facts: Facts): Report {
     return {
       uuid,
       name,
-      newest: copyFinding(uuid, places, []),
-      immutable: copyFinding(uuid, safe, undecided),
+      newest: copyFinding(uuid, skipped, places, []),
+      immutable: copyFinding(uuid, skipped, safe, undecided),
       drill: { status: statusOf(drill, drillGaps), latest: drill, unknown: drillGaps },
     };
   });
@@ -69,15 +73,16 @@ export function buildReport(facts: Facts): Report {
 }
 
 /** @param undecided why further places may count */
-function copyFinding(vm: string, places: readonly Place[], undecided: readonly string[]): CopyFinding {
+function copyFinding(vm: string, skipped: readonly string[], places: readonly Place[], undecided: readonly string[]): CopyFinding {
   const all = places.flatMap(({ copies }) => copies?.get(vm) ?? []);
   const timeOf = ({ taken }: Copy): number => taken;
-  const whole = all.filter(({ lacks }) => lacks.length === 0);
+  const isWhole = ({ lacks }: Copy): boolean => lacks.every((path) => skipped.includes(path));
+  const whole = all.filter(isWhole);
   const found = latestOf(whole.filter(({ unconfirmed }) => !unconfirmed), timeOf);
   const doubtful = whole.filter(({ taken }) => taken > (found?.taken ?? 0));
   const latest = found ?? latestOf(doubtful, timeOf);
-  const lacking = all.filter(({ lacks, taken, unconfirmed }) =>
-    lacks.length > 0 && !unconfirmed && taken > (latest?.taken ?? 0)
+  const lacking = all.filter((copy) =>
+    !isWhole(copy) && !copy.unconfirmed && copy.taken > (latest?.taken ?? 0)
   );
   const unknown = [
     ...new Set([

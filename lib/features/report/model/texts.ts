@@ -33,7 +33,7 @@ export function copyText({ status, latest, incomplete }: CopyFinding, timeText: 
   const counted = latest === undefined
     ? status
     : status === "found"
-    ? textOf(latest)
+    ? textOf(latest) + (latest.lacks.length > 0 ? `, skips ${latest.lacks.join(" and ")}` : "")
     : `unknown; perhaps ${textOf(latest)}`;
   return lacking ? `${counted}; ${lacking}` : counted;
 }

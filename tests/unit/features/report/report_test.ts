@@ -165,6 +165,7 @@ Deno.test("an off-site backup counts only if it is known to have all disks", asy
 });
 
 const DATA = { ...SMALL_VMDEF.osdisk, path: "/vms/ds/data.qcow2" };
+const PARTIAL = { vmdef: { ...SMALL_VMDEF, disks: [DATA] } };
 const SKIPPING = { vmdef: { ...SMALL_VMDEF, disks: [{ ...DATA, skip_backup: true }] } };
 
 /** The whole report, without times. */
@@ -225,8 +226,8 @@ Deno.test("each claim of the report changes when it is made false", async () => 
   const cases: readonly (readonly [object, RegExp])[] = [
     [local({ flaw: "gone" }), /newest: 10, vault cellar$/m],
     [local({ doubt: "differs" }), /newest: 10, vault cellar$/m],
-    [local(SKIPPING), /newest: 10, vault cellar; 30, backup .vms lacks .*data.qcow2$/m],
-    [local({ vmdef: { ...SMALL_VMDEF, disks: [DATA] } }), /newest: 10, .* lacks .*data.qcow2$/m],
+    [local(SKIPPING), /newest: 30, backup .vms, skips .*data.qcow2$/m],
+    [local(PARTIAL), /newest: 10, .* lacks .*data.qcow2$/m],
     [local({ omitted_files: [{ element: "pstore", path: "/p" }] }), /newest: 10, .* lacks .p$/m],
     [held({}, incomplete(0)), /0 of 1. For 1, such copies lack disks.*reach: incomplete: 10, .*data.qcow2/s],
     [held({}, incomplete(5)), /1 of 1. For 1 of those, .*reach: 5, vault cellar; 10, .*data.qcow2/s],
@@ -235,11 +236,13 @@ Deno.test("each claim of the report changes when it is made false", async () => 
     [held({ expires: 0, items: [] }), /reach: unknown$/m],
     [held({ more: true, items: [] }), /reach: unknown$/m],
     [held({ detailed: false }), /reach: unknown; perhaps 10.*does not report skipped disks/s],
-    [{ ...held({ detailed: false }, { taken: 30 }), ...local(SKIPPING) }, /reach: incomplete: 30/],
+    [{ ...held({ detailed: false }, { taken: 30 }), ...local(PARTIAL) }, /reach: incomplete: 30/],
+    [{ ...held({}, incomplete(0)), ...local(SKIPPING) }, /1 of 1.\n.*reach: 10, vault cellar, skips/s],
     [held({ detailed: false }, { taken: 30 }), /reach: 30, vault cellar$/m],
     [held({}, { passed: false }), /drill: false/],
     [locked({ lacks: [DATA.path] }), /0 of 1. For 1, such copies lack disks/],
-    [{ ...locked({}), ...local(SKIPPING) }, /reach: incomplete: 30, off-site far/],
+    [{ ...locked({}), ...local(PARTIAL) }, /reach: incomplete: 30, off-site far/],
+    [{ ...locked({}), ...local(SKIPPING) }, /reach: 30, off-site far, skips/],
     [replica({ difference: "disk 0" }), /newest: 30, backup.*failed their verification/s],
     [token({ role: "admin" }), /token ci: web yes/],
     [token({ name: "ui-root-1", by: "local" }), /token ui-root-1: web yes/],
