@@ -49,10 +49,12 @@ export function endMadeCredentials(
   const text = credentialsText(made);
   const line = lineOf(list, origin);
   const accounts = list.tokens.filter((token) =>
-    token !== origin && token.account && !token.account.invitation && line.some((maker) => hasMade(maker, token))
+    token !== origin && token.account && !token.account.invitation &&
+    line.some((maker) => hasMade(maker, token))
   ).map(({ name }) => `"${name}"`);
   const warning = allWarnings([
-    text !== "" && (keeps ? leftBehindWarning(origin, made) : msg`what "${origin.name}" has made ends too: ${text}`),
+    text !== "" &&
+    (keeps ? leftBehindWarning(origin, made) : msg`what "${origin.name}" has made ends too: ${text}`),
     accounts.length > 0 && msg`the accounts that "${origin.name}" has invited stay: ${listed(accounts)}`,
   ]);
   return { list: keeps ? list : withoutCredentials(list, made), made, warning };

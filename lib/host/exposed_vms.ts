@@ -1,7 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Applies `exposuresOf` to the VMs of this host, with the XML and the QEMU that their guests really have. */
 import type { Health } from "../diagnostics/health.ts";
-import { type DiskJob, type DomainOnQemu, type Exposure, exposuresOf, streamExposures } from "../domain_xml/checks/exposure.ts";
+import {
+  type DiskJob,
+  type DomainOnQemu,
+  type Exposure,
+  exposuresOf,
+  streamExposures,
+} from "../domain_xml/checks/exposure.ts";
 import { isStreaming } from "../domain_xml/copies/streams.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";

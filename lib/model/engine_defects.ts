@@ -62,7 +62,8 @@ const DEFECTS = {
     versionNote: "Debian 12 has it, and Debian 13 had it until its package 10.0.11. A build that has the " +
       "first fix without the second loses writes on disks with `detect_zeroes`.",
     consequence: "A cluster stays mapped although it counts as free, so later writes can overwrite it.",
-    handling: "On these versions, virtxd starts and plugs in qcow2 disks without `discard`, so a trim frees " +
+    handling:
+      "On these versions, virtxd starts and plugs in qcow2 disks without `discard`, so a trim frees " +
       "nothing. The definition does not change.",
     remedy: "Stop and start each VM with `discard=yes` that virsh, or virtxd up to 0.7.0, has started. " +
       "`qemu-img check` finds the damage while the VM is off.",

@@ -382,7 +382,12 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     await passes(`POST ${far}/adopt`, {});
     await passesOnce(`DELETE ${far}/backups?vm=${vm}&backup=${name}`, null, /no_such_backup/);
     await passes(`POST ${far}/check`, { prune: true });
-    await passes(`PUT ${job}`, { selector: { name: "nothing" }, schedule: "2:30", pool: "/vms", target: "far" });
+    await passes(`PUT ${job}`, {
+      selector: { name: "nothing" },
+      schedule: "2:30",
+      pool: "/vms",
+      target: "far",
+    });
     await passes(`POST ${job}/run`);
     await fails(`DELETE ${far}`, null, /uses it/);
     await passesOnce(`DELETE ${job}`, null, /no backup job/);

@@ -79,18 +79,21 @@ Deno.test("caches and stopped VMs do not fill a host, and one that is really ful
     await cli.must("virtx vm migrate big2 --host virt2");
   });
 
-  await step("a host without settings refuses a start, and at first keeps the ratio that it has", async () => {
-    await cli.must("virtx vm start big1 --host virt2");
-    await says("virtx vm start big2 --host virt2", false, /3 GiB needed.*--memory-overcommit/);
-    await cli.must("virtx vm start big2 --host virt2 --ignore-memory");
-    await eventually("the warning", async () => /host_overcommitted[^}]*"warning"/.test(await problems()));
-    await cluster.killDaemon(2);
-    await lab.host(2).exec(["rm", "/var/lib/virtxd/overcommit-recorded"]); // as before the upgrade
-    await cluster.startDaemon(2, { args: ["--ha-cold-start", "0s", "--sample-interval", "2s"] });
-    await cli.shows("virtx host get virt2", /Memory overcommit:? +1\.9/);
-    await cli.must("virtx vm kill big1 big2 --yes && virtx vm start big1 big2 --host virt2");
-    await cli.must("virtx vm kill big1 big2 --yes && virtx host set virt2 --memory-overcommit ''");
-  });
+  await step(
+    "a host without settings refuses a start, and at first keeps the ratio that it has",
+    async () => {
+      await cli.must("virtx vm start big1 --host virt2");
+      await says("virtx vm start big2 --host virt2", false, /3 GiB needed.*--memory-overcommit/);
+      await cli.must("virtx vm start big2 --host virt2 --ignore-memory");
+      await eventually("the warning", async () => /host_overcommitted[^}]*"warning"/.test(await problems()));
+      await cluster.killDaemon(2);
+      await lab.host(2).exec(["rm", "/var/lib/virtxd/overcommit-recorded"]); // as before the upgrade
+      await cluster.startDaemon(2, { args: ["--ha-cold-start", "0s", "--sample-interval", "2s"] });
+      await cli.shows("virtx host get virt2", /Memory overcommit:? +1\.9/);
+      await cli.must("virtx vm kill big1 big2 --yes && virtx vm start big1 big2 --host virt2");
+      await cli.must("virtx vm kill big1 big2 --yes && virtx host set virt2 --memory-overcommit ''");
+    },
+  );
 
   await step("a VM that libvirt starts with the host counts", async () => {
     const uuid = (await cli.must("virtx vm get big1 -o 'template={uuid}'")).trim();

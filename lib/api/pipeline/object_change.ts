@@ -85,16 +85,18 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
  */
 export function addObjectEdit<Spec, Body extends z.ZodType>(
   endpoints: Endpoints,
-  { objects, nameIn, check, complete, exists, ...operation }: Omit<ObjectChange<z.ZodObject, Body>, "kind"> & {
-    readonly objects: ClusterObjects<Spec>;
-    readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
-    /** Refuses a request for reasons outside the object, or returns a warning. */
-    readonly check?: (input: Input<z.ZodObject, Body>) => Promise<MessageLike | void>;
-    /** Adds the defaults that depend on things outside the object. */
-    readonly complete?: (input: Input<z.ZodObject, Body>) => Promise<Input<z.ZodObject, Body>>;
-    /** Whether what it creates or replaces is there. With it, the operation obeys `If-None-Match: *`. */
-    readonly exists?: (now: Spec, input: Input<z.ZodObject, Body>) => boolean;
-  },
+  { objects, nameIn, check, complete, exists, ...operation }:
+    & Omit<ObjectChange<z.ZodObject, Body>, "kind">
+    & {
+      readonly objects: ClusterObjects<Spec>;
+      readonly nameIn: (input: Input<z.ZodObject, Body>) => string;
+      /** Refuses a request for reasons outside the object, or returns a warning. */
+      readonly check?: (input: Input<z.ZodObject, Body>) => Promise<MessageLike | void>;
+      /** Adds the defaults that depend on things outside the object. */
+      readonly complete?: (input: Input<z.ZodObject, Body>) => Promise<Input<z.ZodObject, Body>>;
+      /** Whether what it creates or replaces is there. With it, the operation obeys `If-None-Match: *`. */
+      readonly exists?: (now: Spec, input: Input<z.ZodObject, Body>) => boolean;
+    },
   edit: (now: Spec, input: Input<z.ZodObject, Body>) => Spec,
 ): void {
   addObjectChange(endpoints, {

@@ -149,7 +149,11 @@ const DEFINITION_FLAGS: readonly Flag[] = [
   },
   { name: "backup-verify", value: "<time>", summary: "Interval of backup verification: 7d; or none" },
   { name: "backup-test", value: "<time>", summary: "Interval of restore drills: 30d; or none" },
-  { name: "backup-pool", value: "<path>", summary: "The pool path for scheduled backups (default: the only one for backups)" },
+  {
+    name: "backup-pool",
+    value: "<path>",
+    summary: "The pool path for scheduled backups (default: the only one for backups)",
+  },
   { name: "user", value: "<name>", summary: "cloud-init: the account that gets the keys" },
   {
     name: "ssh-key",

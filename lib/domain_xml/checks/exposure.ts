@@ -65,8 +65,8 @@ const RULES: readonly Rule[] = [
     applies: hasDiscardingImage,
     risk: msg`it can corrupt a qcow2 disk if the guest discards a cluster while it writes to it`,
     avoid: withoutImageDiscard,
-    price: () =>
-      msg`its qcow2 disks do not discard, because this host's QEMU could corrupt them; upgrade QEMU, or free
+    price:
+      () => msg`its qcow2 disks do not discard, because this host's QEMU could corrupt them; upgrade QEMU, or free
       their space with [virtx vm sparsify]`,
     jobs: [],
   },

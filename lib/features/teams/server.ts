@@ -28,7 +28,13 @@ export const teamsFeature: ServerFeature<() => Teams> = {
       return await (await claims()).answer(id, exchange, admit);
     };
     return once(() =>
-      new Teams({ access: requireSecured(core.access, "use teams"), lists: lists(), leftovers: async (tag) => await leftoversOf(await api, tag), clock, log })
+      new Teams({
+        access: requireSecured(core.access, "use teams"),
+        lists: lists(),
+        leftovers: async (tag) => await leftoversOf(await api, tag),
+        clock,
+        log,
+      })
     );
   },
 

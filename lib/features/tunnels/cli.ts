@@ -68,8 +68,7 @@ const COMMANDS: readonly Command[] = [
   {
     path: ["vm", "port-forward"],
     summary: "Forward local TCP ports to a guest",
-    description:
-      "Listens on 127.0.0.1 until Ctrl-C, and tunnels each of your own connections through " +
+    description: "Listens on 127.0.0.1 until Ctrl-C, and tunnels each of your own connections through " +
       "the API. The service must listen on the guest's network address. SSH is not needed.",
     arguments: [VM, {
       name: "ports",

@@ -62,7 +62,11 @@ const PARTS: Readonly<Record<string, PartKind>> = {
   tpm: { field: "vmdef.tpm", noun: "TPM", remedy: msg`install swtpm and its tools, or do without a TPM` },
   video: { field: "vmdef.video", noun: "video card", remedy: msg`choose another card` },
   graphics: { field: "vmdef", noun: "display", remedy: EDIT },
-  gpu: { field: "vmdef.video", noun: "GPU", remedy: msg`choose another video card, which has no acceleration` },
+  gpu: {
+    field: "vmdef.video",
+    noun: "GPU",
+    remedy: msg`choose another video card, which has no acceleration`,
+  },
   bus: { field: "vmdef.disks", noun: "disk bus", remedy: msg`choose another bus` },
   scsi: { field: "vmdef.disks", noun: "SCSI controller", remedy: msg`choose another bus` },
   driver: { field: "vmdef.disks", noun: "disk driver", remedy: msg`install QEMU's module for it` },

@@ -21,7 +21,10 @@ export function defaultBackupPool(
   const [only, other] = forBackups;
   if (other !== undefined) {
     const choices = joined(forBackups.map((path) => msg`${mention.path(path)}`), ", ");
-    throw new VirtxError("invalid", msg`There are several pools for backups; choose one with ${option}: ${choices}`);
+    throw new VirtxError(
+      "invalid",
+      msg`There are several pools for backups; choose one with ${option}: ${choices}`,
+    );
   }
   if (only !== undefined || use === "manual") return only ?? SHARED_ROOT;
   throw new VirtxError(

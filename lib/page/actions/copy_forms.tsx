@@ -111,7 +111,12 @@ function BackupForm({ vm }: { readonly vm: VmRow }): JSX.Element {
             exclude: excluded(body.exclude),
           },
         }),
-        words: ["vm", "backup", ...vmWords([vm]), ...flags({ ...body, "allow-stall": allowstall, exclude: excluded(body.exclude) })],
+        words: [
+          "vm",
+          "backup",
+          ...vmWords([vm]),
+          ...flags({ ...body, "allow-stall": allowstall, exclude: excluded(body.exclude) }),
+        ],
         effects: [
           `Its disks and its definition are copied to ${body.pool}.`,
           (isOff(uuid) ? body.incremental : !body.full) &&

@@ -115,7 +115,8 @@ export class GuestSteps {
 
   async #hasDefect(live: string, defect: DefectId): Promise<boolean> {
     const { hypervisor } = this.#o;
-    return hypervisor.driver === "QEMU" && hasDefect(defect, (await guestOnQemu(hypervisor, live)).qemuVersion);
+    return hypervisor.driver === "QEMU" &&
+      hasDefect(defect, (await guestOnQemu(hypervisor, live)).qemuVersion);
   }
 
   async #act(action: LiveAction): Promise<void> {

@@ -146,7 +146,9 @@ export async function planUpdate(
 
   // The requested definition.
   const implied = withImpliedGenid(request.vmdef, old);
-  const requested = goesBack || source.replacesDisks ? implied : await withBackupPool(implied, old, storage.pools);
+  const requested = goesBack || source.replacesDisks
+    ? implied
+    : await withBackupPool(implied, old, storage.pools);
   requireValidChange(requested, old);
   if (!goesBack) requireNone(firmwareObstacles(requested, old, request.dropsecureboot), what);
   const userData = await planUserData(storage.tpm, requested, source.userData ?? userDataIn(xml), {

@@ -185,7 +185,11 @@ Deno.test("of two administrators who have read an object, only one changes it", 
       read: "/objects/notify/ops",
       version: (n) => ({ to: [`a${n}@example.org`] }),
     },
-    "backup-jobs": { path: "/backup-jobs/daily", read: "/objects/backup-jobs/daily", version: (n: number) => ({ ...job(n), pool: "/vms" }) },
+    "backup-jobs": {
+      path: "/backup-jobs/daily",
+      read: "/objects/backup-jobs/daily",
+      version: (n: number) => ({ ...job(n), pool: "/vms" }),
+    },
     "snapshot-jobs": { path: "/snapshot-jobs/daily", read: "/objects/snapshot-jobs/daily", version: job },
     "backup-targets": {
       path: "/backup-targets/far/settings",

@@ -161,7 +161,10 @@ Deno.test("placement refuses a host by its offer, passes one without, and only r
 Deno.test("a VM with OpenGL needs a GPU, and loses only its acceleration without one", () => {
   const offer = { ...RHEL, missing: { q35: ["gpu:opengl"] } };
   const card = "<video><model type='virtio'><acceleration accel3d='yes'/></model></video>";
-  for (const display of ["<graphics type='egl-headless'/>", "<graphics type='spice'><gl enable='yes'/></graphics>"]) {
+  for (const display of [
+    "<graphics type='egl-headless'/>",
+    "<graphics type='spice'><gl enable='yes'/></graphics>",
+  ]) {
     const xml = domain("q35", display + card);
     assert.deepEqual(lacksOf(xml, offer), ["a GPU for OpenGL"]);
     const fitted = withSubstitutes(xml, { offer });

@@ -40,7 +40,13 @@ Deno.test("the ratio that a host has at first is recorded once, and never over a
     };
     for (const ratio of ratios) {
       const ledger = { presentRatio: () => ratio };
-      await recordPresentOvercommit({ hostUuid: "a", ledger, hostSettings, markPath: dir.at("mark"), log: silentLogger });
+      await recordPresentOvercommit({
+        hostUuid: "a",
+        ledger,
+        hostSettings,
+        markPath: dir.at("mark"),
+        log: silentLogger,
+      });
     }
     return settings;
   };

@@ -174,25 +174,32 @@ export function addTokenOperations(
     kind: TOKENS,
   }, async ({ name, body }, mode) => respondJson(200, toJson(await update(name, body, mode))));
 
-  addObjectChange(endpoints, {
-    id: "TokenRevoke",
-    target,
-    access: "admin",
-    method: "delete",
-    path: "/tokens/{name}",
-    tag: "Tokens",
-    summary: "Revoke a token",
-    description: "Within 5 s no host accepts it any more, and its event streams and consoles end. " +
-      "So do the tokens and open invitations that it has made. A warning names them, and the accounts that stay.",
-    query: z.strictObject({
-      keep: z.enum(["true", "false"]).optional().openapi({ description: "true: what it has made stays valid" }),
-    }),
-    answers: { 204: { description: "The token is revoked" } },
-    at: o.signer,
-    catchUp,
-    failures: ["unimplemented", "storage", "unavailable", "timeout"],
-    kind: TOKENS,
-  }, ({ name, query }, mode) => required(`revoke token "${name}"`).revokeToken(name, mode, query.keep === "true"));
+  addObjectChange(
+    endpoints,
+    {
+      id: "TokenRevoke",
+      target,
+      access: "admin",
+      method: "delete",
+      path: "/tokens/{name}",
+      tag: "Tokens",
+      summary: "Revoke a token",
+      description: "Within 5 s no host accepts it any more, and its event streams and consoles end. " +
+        "So do the tokens and open invitations that it has made. A warning names them, and the accounts that stay.",
+      query: z.strictObject({
+        keep: z.enum(["true", "false"]).optional().openapi({
+          description: "true: what it has made stays valid",
+        }),
+      }),
+      answers: { 204: { description: "The token is revoked" } },
+      at: o.signer,
+      catchUp,
+      failures: ["unimplemented", "storage", "unavailable", "timeout"],
+      kind: TOKENS,
+    },
+    ({ name, query }, mode) =>
+      required(`revoke token "${name}"`).revokeToken(name, mode, query.keep === "true"),
+  );
 
   endpoints.add({
     id: "Whoami",

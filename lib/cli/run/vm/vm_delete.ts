@@ -89,9 +89,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const keptHours = now ? 0 : Math.min(...hours.values());
   const question = `${stop ? "Stop and delete" : "Delete"} ${nameList(vms)}${
     deletestorage ? disksOf(vms, keptHours) : ""
-  }${
-    wipe === undefined ? "" : ", and wipe the LUNs permanently"
-  }?`;
+  }${wipe === undefined ? "" : ", and wipe the LUNs permanently"}?`;
   if (!await confirm(context, question, yes)) return ExitCode.refused;
   const deleting = (vm: VmItem, stop?: StopOptions): Change => ({
     vm,

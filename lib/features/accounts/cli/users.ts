@@ -112,7 +112,9 @@ export async function remove(context: Context, input: Input): Promise<ExitCode> 
   };
   report(context, name, result, answer, fields);
   if (text && !revokes && !isDryRun && !context.options.quiet) {
-    context.err.line("End a token with virtx token revoke NAME, and an invitation with virtx user reset NAME.");
+    context.err.line(
+      "End a token with virtx token revoke NAME, and an invitation with virtx user reset NAME.",
+    );
   }
   return ExitCode.ok;
 }

@@ -2,7 +2,13 @@
 /** What administrators do with accounts. The changes need a CA holder, and throw as SharedList.change. */
 import type { AccessControl, TokenRequest } from "../../../access/access_control.ts";
 import { withSnapshotQuotas } from "../../../access/disk_quotas.ts";
-import { credentialsMadeBy, endMadeCredentials, INVITATION_MS, leftBehindWarning, makersFor } from "../../../access/made_credentials.ts";
+import {
+  credentialsMadeBy,
+  endMadeCredentials,
+  INVITATION_MS,
+  leftBehindWarning,
+  makersFor,
+} from "../../../access/made_credentials.ts";
 import type { AccountState } from "../../../access/signed_list.ts";
 import { withTeamScope } from "../../../access/team_members.ts";
 import { newToken } from "../../../access/token.ts";
@@ -180,7 +186,10 @@ export class Users {
       const account = accountCalled(list, name);
       guardedEdit(mode, USERS.name, settingsOf(account), () => undefined);
       const ended = endMadeCredentials(list, account, this.#o.clock(), keepsMade);
-      const next = withSnapshotQuotas(list, { ...list, tokens: ended.list.tokens.filter((token) => token !== account) });
+      const next = withSnapshotQuotas(list, {
+        ...list,
+        tokens: ended.list.tokens.filter((token) => token !== account),
+      });
       const warning = allWarnings([lastAdministratorWarning(account, list, next), ended.warning]);
       deleted = { id: account.id, made: ended.made, warning };
       return { list: next, id: account.id, value: undefined };

@@ -247,7 +247,12 @@ export const VM_BACKUP_COMMAND: Command = {
     "deadline, and then ends the backup. A stop, or the start of a VM that was off, ends it at once.",
   arguments: [VMS],
   flags: [
-    { name: "pool", value: "<pool>", kind: "storage", summary: "The target file pool (default: the one for backups, or /vms)" },
+    {
+      name: "pool",
+      value: "<pool>",
+      kind: "storage",
+      summary: "The target file pool (default: the one for backups, or /vms)",
+    },
     { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
     { name: "full", summary: "Copy everything" },
     { name: "incremental", summary: "Copy only the changes, even if the VM is off" },

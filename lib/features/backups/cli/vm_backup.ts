@@ -60,5 +60,6 @@ function summaryOf(backup: Backup): string {
   const size = amount(disks.reduce((sum, { physical }) => sum + physical, 0));
   // The host warns of the disks with skip-backup.
   const omitted = judgeBackup(backup).omitted.map((path) => `${basename(path)} is left out`);
-  return [`backup ${name}, ${size} in ${pool}`, ...full.length > 0 ? full : ["only the changes"], ...omitted].join("; ");
+  return [`backup ${name}, ${size} in ${pool}`, ...full.length > 0 ? full : ["only the changes"], ...omitted]
+    .join("; ");
 }

@@ -326,7 +326,10 @@ export function addBackupOperations(
   ): Promise<BackupOptions> => ({
     ...options,
     pool: pool ??
-      defaultBackupPool(await endpoints.onStorage(msg`list the pools`, () => service.pools.forBackups()), "manual"),
+      defaultBackupPool(
+        await endpoints.onStorage(msg`list the pools`, () => service.pools.forBackups()),
+        "manual",
+      ),
     mustStage: !allowstall,
   });
   endpoints.add({
@@ -356,7 +359,10 @@ export function addBackupOperations(
   }, (input) =>
     tracking.answer(input, {
       run: async (uuid, control) =>
-        await (await service.backups()).take(uuid, { ...await optionsOf(input.body), quota: input.backupQuotaMiB }, control),
+        await (await service.backups()).take(uuid, {
+          ...await optionsOf(input.body),
+          quota: input.backupQuotaMiB,
+        }, control),
       needsStorage: true,
       answer: (backup) => respondJson(201, backup),
     }));

@@ -69,7 +69,15 @@ async function localBackups(
     for (const backup of page.items) {
       const { vm, pool, taken, test } = backup;
       const verdict = judgeBackup(backup);
-      items.push({ vm, pool, taken, test, isTrusted: isTrusted(verdict.state), lacks: lackedPaths(verdict), skipped: verdict.skipped });
+      items.push({
+        vm,
+        pool,
+        taken,
+        test,
+        isTrusted: isTrusted(verdict.state),
+        lacks: lackedPaths(verdict),
+        skipped: verdict.skipped,
+      });
     }
     for (const pool of page.missing ?? []) missing.add(pool);
     cursor = page.next;

@@ -73,7 +73,12 @@ export function buildReport(facts: Facts): Report {
 }
 
 /** @param undecided why further places may count */
-function copyFinding(vm: string, skipped: readonly string[], places: readonly Place[], undecided: readonly string[]): CopyFinding {
+function copyFinding(
+  vm: string,
+  skipped: readonly string[],
+  places: readonly Place[],
+  undecided: readonly string[],
+): CopyFinding {
   const all = places.flatMap(({ copies }) => copies?.get(vm) ?? []);
   const timeOf = ({ taken }: Copy): number => taken;
   const isWhole = ({ lacks }: Copy): boolean => lacks.every((path) => skipped.includes(path));

@@ -15,7 +15,11 @@ import type { Team } from "../../../model/api.gen.ts";
 export async function set(context: Context, input: Input): Promise<ExitCode> {
   const cluster = await context.cluster();
   const name = input.required("team");
-  const body = { scope: await scopeIn(input, cluster), reset_scope: input.flag("reset-scope") || undefined, adopt: input.flag("adopt") || undefined };
+  const body = {
+    scope: await scopeIn(input, cluster),
+    reset_scope: input.flag("reset-scope") || undefined,
+    adopt: input.flag("adopt") || undefined,
+  };
   showWarning(context, await cluster.send("PUT /teams/{name}", { name, body }));
   const team = await cluster.call("GET /teams/{name}", { name });
   const scope = readableScopeText(team.scope, hostNames(team.scope.hosts ? await cluster.hosts() : []));

@@ -12,7 +12,10 @@ export async function leftoversOf(
   { inventory, data, endpoints }: Pick<RouteContext, "inventory" | "data" | "endpoints">,
   custom: CustomField,
 ): Promise<readonly string[]> {
-  const ofData = await endpoints.onStorage(msg`search for the team's data`, async () => await data?.allOwners());
+  const ofData = await endpoints.onStorage(
+    msg`search for the team's data`,
+    async () => await data?.allOwners(),
+  );
   const carriers = [...inventory.vms(), ...ofData ?? []].filter((vm) => isInScope(vm, { custom }));
   return [...new Set(carriers.map(({ name }) => name))].sort();
 }

@@ -92,11 +92,19 @@ async function edit(listed?: Team): Promise<void> {
     plan(values) {
       const { name, adopt } = values;
       const { scope, words } = scopeOf(completed(values));
-      const change = call("PUT /teams/{name}", { name, body: { scope, reset_scope: true, ...adopt && { adopt } } }, etag);
+      const change = call("PUT /teams/{name}", {
+        name,
+        body: { scope, reset_scope: true, ...adopt && { adopt } },
+      }, etag);
       const [_flag, _role, ...scopeFlags] = words;
       return {
         call: old ? change : unlessTaken(change, name, async () => (await ask("GET /teams")).items),
-        words: ["team", ...old ? ["update", name, "--reset-scope"] : ["create", name], ...scopeFlags, ...adopt ? ["--adopt"] : []],
+        words: [
+          "team",
+          ...old ? ["update", name, "--reset-scope"] : ["create", name],
+          ...scopeFlags,
+          ...adopt ? ["--adopt"] : [],
+        ],
         effects: [
           `Scope: ${scopeWords(scope)}.`,
           scope?.networks?.length === 0 && "Its VMs can have no network, unless you grant it one.",

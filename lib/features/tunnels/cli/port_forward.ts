@@ -67,10 +67,18 @@ async function forwardStdio(
   });
 }
 
-async function forwardPorts(context: Context, vm: string, pairs: readonly PortPair[], servesAllUsers: boolean): Promise<void> {
+async function forwardPorts(
+  context: Context,
+  vm: string,
+  pairs: readonly PortPair[],
+  servesAllUsers: boolean,
+): Promise<void> {
   const { printer, err, signal, program } = context;
   if (IS_WINDOWS && !servesAllUsers) {
-    throw new VirtxError("invalid", "On Windows, the ports are open to all local users; --all-users accepts that");
+    throw new VirtxError(
+      "invalid",
+      "On Windows, the ports are open to all local users; --all-users accepts that",
+    );
   }
   const cluster = await context.cluster();
   const { uuid, name } = await findVm(cluster, vm);

@@ -68,17 +68,21 @@ Deno.test("storage add mounts a NAS on all hosts or on none, and storage forget 
     await refuses(`storage add ${nas.address}:/other --name safe`, /safe is .*:\/safe; choose another name/);
   });
 
-  await step("backups, jobs and schedules go to the pool for backups, and files need not name it", async () => {
-    const file = "name: web\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\ncustom: { virtx.backup-every: 1d }\\n" +
-      "---\\nkind: backup-job\\nname: leap\\nselector: all\\nschedule: 0 0 29 2 *\\n";
-    await one.must(`printf '%b' '${file}' > web.yaml && virtx apply web.yaml --yes`);
-    await one.must("virtx apply web.yaml --dry-run"); // it exits with 2 for a difference
-    assert.match(await one.must("virtx vm export web"), /virtx.backup-pool: .?\/vms\/ds\/safe/);
-    assert.match(await one.must("virtx backup job list"), /leap .*\/vms\/ds\/safe/);
-    await one.must("virtx backup job delete leap && virtx vm update web --backup-every none");
-    await one.shows("virtx vm backup web", /backup \S+, .* in \/vms\/ds\/safe/);
-    await one.must("virtx vm delete web --storage --now --yes && rm -r /vms/ds/safe/.virtxd/backups");
-  });
+  await step(
+    "backups, jobs and schedules go to the pool for backups, and files need not name it",
+    async () => {
+      const file =
+        "name: web\\nmemory: 64MiB\\ndisks: [{ size: 1MiB }]\\ncustom: { virtx.backup-every: 1d }\\n" +
+        "---\\nkind: backup-job\\nname: leap\\nselector: all\\nschedule: 0 0 29 2 *\\n";
+      await one.must(`printf '%b' '${file}' > web.yaml && virtx apply web.yaml --yes`);
+      await one.must("virtx apply web.yaml --dry-run"); // it exits with 2 for a difference
+      assert.match(await one.must("virtx vm export web"), /virtx.backup-pool: .?\/vms\/ds\/safe/);
+      assert.match(await one.must("virtx backup job list"), /leap .*\/vms\/ds\/safe/);
+      await one.must("virtx backup job delete leap && virtx vm update web --backup-every none");
+      await one.shows("virtx vm backup web", /backup \S+, .* in \/vms\/ds\/safe/);
+      await one.must("virtx vm delete web --storage --now --yes && rm -r /vms/ds/safe/.virtxd/backups");
+    },
+  );
 
   await step("a mount that is missing comes back", async () => {
     await two.must("umount /vms/ds/safe");

@@ -47,7 +47,9 @@ Deno.test("a running guest's backup never decrypts a disk, fills its pool or sto
         "vm move-disk web secret.qcow2 /vms/ds/moved.qcow2",
       ]
     ) await refused(line, /secret.qcow2" is encrypted/);
-    await desk.must("virtx backup job set all --all --pool /vms --schedule '0 0 29 2 *' && virtx backup job run all");
+    await desk.must(
+      "virtx backup job set all --all --pool /vms --schedule '0 0 29 2 *' && virtx backup job run all",
+    );
     await desk.shows("virtx problem list -o json", /job \\"all\\".* is encrypted, but its backup is not/);
     await desk.must("virtx backup job delete all");
     assert.equal(await desk.must("virtx backup list -o name"), "");

@@ -15,7 +15,11 @@ Deno.test("the generation ID", async (t) => {
   const genidOf = async (name: string) => (await exported(name)).genid;
 
   await t.step("of a new Windows VM is generated, unless the file refuses it", async () => {
-    await converge([vm("new", WINDOWS_11), vm("dc", "os: windows"), vm("bare", `${WINDOWS_11}\ngenid: none`)]);
+    await converge([
+      vm("new", WINDOWS_11),
+      vm("dc", "os: windows"),
+      vm("bare", `${WINDOWS_11}\ngenid: none`),
+    ]);
     await virtx("vm create flagged --os windows --memory 64MiB --disk size=1MiB");
     for (const name of ["new", "dc", "flagged"]) assert.ok(isUuid(await genidOf(name)), name);
     assert.equal(await genidOf("bare"), undefined);

@@ -269,7 +269,10 @@ Deno.test("vm update with a file", async (t) => {
     assert.equal((await update({ tpm: false })).code, 64);
     assert.equal((await update({ disks: [{ path: "/vms/ds/empty.raw", size: "1MiB" }] })).code, 64);
     await must("vm update script --disk size=3MiB --tag team=red --deletion-protection yes");
-    assert.match((await update({})).text, /leaves out disk \S+disk2.qcow2, custom field team, the deletion protection\. .*--yes/);
+    assert.match(
+      (await update({})).text,
+      /leaves out disk \S+disk2.qcow2, custom field team, the deletion protection\. .*--yes/,
+    );
     await must("vm update script --deletion-protection no");
     await must(`vm update script ${write(toYaml(data))} --yes`);
     assert.equal(await disksOf("script"), "disk0=1 disk1=2");

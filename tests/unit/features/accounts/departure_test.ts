@@ -65,7 +65,10 @@ Deno.test("a deletion names what the person has made, also by a token, and revok
     String((await users.delete("ada", { isDryRun: true }, true)).warning),
     'what "ada" has made stays valid: the tokens "ci", "spare" and the invitations for "bob", "carl"',
   );
-  assert.match(String((await users.delete("ada", {})).warning), /has made ends too: the tokens "ci", "spare" and/);
+  assert.match(
+    String((await users.delete("ada", {})).warning),
+    /has made ends too: the tokens "ci", "spare" and/,
+  );
   assert.deepEqual([...kept, ...made].map((text) => !!access.userOf(text)), [true, true, false, false]);
   for (const { code } of [bob, carl]) await assert.rejects(site.accept(code), WRONG);
   assert.equal((await users.describe(users.get("bob"))).state, "expired");

@@ -168,15 +168,18 @@ Deno.test("a team gives its members one scope, quota and set of images", async (
     assert.match(await must(`apply ${file} --dry-run`), /^0 to create, 0 to change, 0 to delete/);
   });
 
-  await step("a team of a reused name only gets the earlier one's VMs on request, and never its images", async () => {
-    await fails("team delete blue", /first remove its members: token "ada", token "bob", token "watch"/);
-    await must("token revoke ada bob watch");
-    assert.match(await must("team delete blue"), /"blue" loses access to VM db/);
-    await fails("team create blue", /a deleted team with its tag has left \(.*db.*\); .*--adopt/);
-    await fails("team create heir --tag team=blue", /--adopt/);
-    assert.match(await must("team create blue --adopt"), /"blue" gains access to VM db/);
-    assert.deepEqual(await (await member("ada", "--role operator --team blue")).images(), []);
-  });
+  await step(
+    "a team of a reused name only gets the earlier one's VMs on request, and never its images",
+    async () => {
+      await fails("team delete blue", /first remove its members: token "ada", token "bob", token "watch"/);
+      await must("token revoke ada bob watch");
+      assert.match(await must("team delete blue"), /"blue" loses access to VM db/);
+      await fails("team create blue", /a deleted team with its tag has left \(.*db.*\); .*--adopt/);
+      await fails("team create heir --tag team=blue", /--adopt/);
+      assert.match(await must("team create blue --adopt"), /"blue" gains access to VM db/);
+      assert.deepEqual(await (await member("ada", "--role operator --team blue")).images(), []);
+    },
+  );
 
   await step("a deleted VM in the trash keeps its team's name from being reused", async () => {
     await must("team create brief");

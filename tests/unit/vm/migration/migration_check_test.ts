@@ -632,7 +632,10 @@ Deno.test("a guest under KVM only changes the vendor of its CPU while it is off"
   };
   const obstacle = (live: boolean, domainType: string, vendor: string) =>
     vendorChange({ live, domainType }, host("Intel"), host(vendor));
-  assert.match(String(obstacle(true, "kvm", "AMD")), /its CPU is from AMD, and the guest has booted on one from Intel/);
+  assert.match(
+    String(obstacle(true, "kvm", "AMD")),
+    /its CPU is from AMD, and the guest has booted on one from Intel/,
+  );
   assert.equal(obstacle(true, "kvm", "Intel"), undefined);
   assert.equal(obstacle(false, "kvm", "AMD"), undefined);
   assert.equal(obstacle(true, "qemu", "AMD"), undefined);

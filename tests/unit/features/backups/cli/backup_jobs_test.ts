@@ -39,7 +39,10 @@ Deno.test("a job that could not work is refused, and VMs without a job are liste
     assert.equal(/^web$/m.test((await virtx("backup job uncovered -o name")).stdout), isListed, flags);
   }
 
-  assert.match((await virtx("vm update web --backup-every 1d")).stderr, /no pool for backups; .*--backup-pool/);
+  assert.match(
+    (await virtx("vm update web --backup-every 1d")).stderr,
+    /no pool for backups; .*--backup-pool/,
+  );
   const schedule = "--custom virtx.backup-every=1d --custom virtx.backup-pool=/vms/ds/nas";
   assert.equal((await virtx(`vm update web ${schedule}`)).code, 0);
   const unread = "/vms/ds/nas does not answer on this host";
