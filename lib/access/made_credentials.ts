@@ -10,8 +10,8 @@ import { userNameOf } from "./token.ts";
 export const INVITATION_MS = 3 * 86_400_000;
 
 /**
- * The IDs to record in what a user makes: its own, and those of the credentials that it stems from. So the line
- * holds when a token in between is gone. It ends at an account, whose person is in charge of it.
+ * The IDs to record in what a user makes: its own, and those of the credentials that it stems from. So the
+ * line holds when a token in between is gone. It ends at an account, whose person is in charge of it.
  * @param by the user's name
  */
 export function makersFor({ tokens }: AccessList, by: string): readonly string[] | undefined {
@@ -21,7 +21,9 @@ export function makersFor({ tokens }: AccessList, by: string): readonly string[]
   return [...earlier.filter((id) => tokens.some((token) => token.id === id)), maker.id];
 }
 
-/** The tokens and invitations that still work, and that a credential has made: also by way of such a token. */
+/**
+ * The tokens and invitations that still work, and that a credential has made: also by way of such a token.
+ */
 export function credentialsMadeBy(list: AccessList, origin: StoredToken, now: number): UserCredentials {
   const line = lineOf(list, origin);
   const tokens = line.filter((token) => token !== origin && now < token.expires)

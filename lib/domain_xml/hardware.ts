@@ -78,7 +78,10 @@ function readVideo(devices: XmlElement | undefined): VideoModel | undefined {
   return VIDEO_MODELS.find((model) => model !== "virtio" && model === type);
 }
 
-/** The memory, the driver and the acceleration of a card only fit its old model. It keeps its place on the bus. */
+/**
+ * The memory, the driver and the acceleration of a card only fit its old model. It keeps its place on the
+ * bus.
+ */
 function writeVideo(devices: XmlNode, type: VideoModel): void {
   const old = devices.child("video");
   const parts = type === "none"

@@ -12,8 +12,8 @@ const NAMED_MAX = 5;
 export type NamedDemand = VmDemand & { readonly name: string; readonly uuid?: string };
 
 /**
- * Reports the VMs that are too large for this host, and memory that is overcommitted. A lack of hugepages only
- * keeps a VM from starting, while a lack of memory kills guests.
+ * Reports the VMs that are too large for this host, and memory that is overcommitted. A lack of hugepages
+ * only keeps a VM from starting, while a lack of memory kills guests.
  */
 export function reportMemoryProblems<Vm extends NamedDemand>(
   health: Health,

@@ -41,7 +41,7 @@ export interface BackupJobSelectorCustom { readonly name: string; readonly value
 export interface BackupJobVm { readonly vm: string; readonly name: string; readonly state: "waiting" | "running" | "completed" | "unchanged" | "skipped" | "failed" | "unknown"; readonly backup: string; readonly reason: string; readonly reason_fields?: MessageFields | undefined }
 export interface BackupLabels { readonly protected?: boolean | undefined; readonly description?: string | undefined }
 export interface BackupList { readonly items: readonly Backup[]; readonly missing?: readonly string[] | undefined; readonly next?: string | undefined }
-export interface BackupOptions { readonly pool?: string | undefined; readonly full?: boolean | undefined; readonly incremental?: boolean | undefined; readonly compress?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
+export interface BackupOptions { readonly pool?: string | undefined; readonly allowstall?: boolean | undefined; readonly full?: boolean | undefined; readonly incremental?: boolean | undefined; readonly compress?: boolean | undefined; readonly exclude?: readonly string[] | undefined; readonly deadline?: number | undefined }
 export interface BackupPulled { readonly source: string; readonly arrived: number }
 export interface BackupRestoreOptions { readonly backup: string; readonly disks?: readonly string[] | undefined; readonly exclude?: readonly string[] | undefined; readonly pool?: string | undefined; readonly live?: boolean | undefined; readonly bandwidth?: number | undefined; readonly isolated?: boolean | undefined; readonly original_off?: boolean | undefined; readonly plan?: string | undefined; readonly name?: string | undefined; readonly host?: string | undefined; readonly nets?: readonly Net[] | undefined; readonly custom?: readonly CustomField[] | undefined; readonly hardware?: RestoredHardware | undefined; readonly start?: boolean | undefined }
 export interface BackupTarget { readonly keep: BackupTargetKeep; readonly timezone: string; readonly bandwidth: number; readonly appendonly: boolean; readonly verifydays: number; readonly lockdays?: number | undefined; readonly name: string; readonly url: string; readonly id: string; readonly checked: number; readonly lockeduntil?: number | undefined; readonly problem: string; readonly problem_fields?: MessageFields | undefined }
@@ -521,7 +521,7 @@ export interface TagChange { readonly set?: readonly CustomField[] | undefined; 
 export interface Team { readonly id: string; readonly name: string; readonly scope: TokenScope; readonly members: readonly TeamMember[]; readonly created: number; readonly by: string }
 export interface TeamList { readonly items: readonly Team[] }
 export interface TeamMember { readonly kind: "user" | "token" | "group"; readonly name: string; readonly role: Role }
-export interface TeamOptions { readonly scope?: TeamOptionsScope | undefined; readonly reset_scope?: boolean | undefined }
+export interface TeamOptions { readonly scope?: TeamOptionsScope | undefined; readonly reset_scope?: boolean | undefined; readonly adopt?: boolean | undefined }
 export interface TeamOptionsScope { readonly name?: string | undefined; readonly custom?: TeamOptionsScopeCustom | undefined; readonly hosts?: readonly string[] | undefined; readonly limits?: TeamOptionsScopeLimits | undefined; readonly private?: boolean | undefined; readonly networks?: readonly string[] | undefined; readonly firewalls?: readonly string[] | undefined; readonly file_restore?: boolean | undefined }
 export interface TeamOptionsScopeCustom { readonly name: string; readonly value: string }
 export interface TeamOptionsScopeLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
@@ -692,7 +692,7 @@ export interface Routes {
   "GET /tokens": { answer: TokenList };
   "GET /tokens/{name}": { name: string; answer: Token };
   "PUT /tokens/{name}": { name: string; body: TokenUpdateOptions; answer: Token };
-  "DELETE /tokens/{name}": { name: string; answer: unknown };
+  "DELETE /tokens/{name}": { name: string; query?: { keep?: boolean }; answer: unknown };
   "GET /whoami": { answer: Whoami };
   "POST /session": { answer: unknown };
   "DELETE /session": { answer: unknown };

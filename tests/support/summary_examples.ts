@@ -15,7 +15,7 @@ const token = (
 
 function backup(vm: string, offset: number, passed?: boolean) {
   const test = passed === undefined ? undefined : { time: day(offset), passed } as never;
-  return { vm, pool: "/vms/ds/nas", taken: day(offset), test, isTrusted: true, lacks: [] };
+  return { vm, pool: "/vms/ds/nas", taken: day(offset), test, isTrusted: true, lacks: [], skipped: [] };
 }
 
 function problem(code: ProblemCode, kind: string, name: string, reason: string): ClusterProblem {

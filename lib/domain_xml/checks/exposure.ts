@@ -83,7 +83,8 @@ export function precautionsFor(
 }
 
 /**
- * What a running guest is open to, because virsh or an earlier virtxd has started it, or it has changed since.
+ * What a running guest is open to, because virsh or an earlier virtxd has started it, or it has changed
+ * since.
  * @param job leaves out the defects that this job does not trigger
  */
 export function exposuresOf(guest: DomainOnQemu, job?: DiskJob): readonly Exposure[] {

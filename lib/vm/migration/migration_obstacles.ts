@@ -90,8 +90,8 @@ export class Obstacles {
 }
 
 /**
- * Why a guest must not move to a CPU of another vendor, if it would. Its kernel has adapted to this one, whatever
- * CPU model it was shown.
+ * Why a guest must not move to a CPU of another vendor, if it would. Its kernel has adapted to this one,
+ * whatever CPU model it was shown.
  */
 export function vendorChange(
   { live, domainType }: Pick<TargetCheck, "live" | "domainType">,

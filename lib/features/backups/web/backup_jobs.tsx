@@ -3,7 +3,6 @@ import { useProblemsColumn } from "../../../page/parts/object_problems.tsx";
 import type { JSX } from "preact";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import type { BackupJob } from "../../../model/api.gen.ts";
-import { SHARED_ROOT } from "../../../model/paths.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";

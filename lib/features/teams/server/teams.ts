@@ -72,7 +72,7 @@ export class Teams {
     const { current } = this.#o.access.list;
     const { custom: tag } = scopeAfter(current.teams?.find((team) => team.name === name));
     const isFormer = current.formerTeamTags?.some((former) => isSameData(former, tag));
-    const inherited = isFormer && !options.adopt ? await this.#o.leftovers(tag) : [];
+    const inherited = tag && isFormer && !options.adopt ? await this.#o.leftovers(tag) : [];
     if (inherited.length > 0) {
       throw new VirtxError(
         "conflict",

@@ -187,6 +187,7 @@ Deno.test("a source reports failed drills and a silent vault, and says when a VM
   const now = Date.parse("2026-01-01T12:00Z");
   const job = {
     ...JOB_DEFAULTS,
+    pool: "/vms",
     name: "night",
     selector: {},
     schedule: "13:00",
