@@ -44,7 +44,7 @@ import {
   storageProblems,
 } from "./storage_problems.ts";
 import { timingProblems } from "./timing_problems.ts";
-import { grantAdvice, scopedUsers, tokenAdvice } from "./token_advice.ts";
+import { scopedUsers, tokenAdvice } from "./token_advice.ts";
 import { askVirtxd, localServer } from "./told.ts";
 import { isSingleHost } from "../setup/service_unit.ts";
 import { planSingleHost } from "../setup/single_host.ts";
@@ -207,7 +207,7 @@ async function scopeAdvice(libc: Libc): Promise<readonly Problem[]> {
   using server = localServer();
   const users = await scopedUsers(new Cluster(server), Date.now());
   if (!users) return [];
-  return [...grantAdvice(users), ...await tokenAdvice(users, new LocalFiles(libc))];
+  return await tokenAdvice(users, new LocalFiles(libc));
 }
 
 /** While virtxd runs, it reports these itself. */

@@ -8,8 +8,6 @@ import { isImportedFile } from "../model/storage/ova.ts";
 import type { Files } from "../posix/files.ts";
 import type { Problem } from "../setup/problems.ts";
 import { listed } from "../std/listed.ts";
-import type { User } from "../model/access/principal.ts";
-import { grantedFirewalls } from "../model/access/network_grant.ts";
 
 /** Bounds the search for ISOs on a large storage. */
 const DIRECTORIES_MAX = 200;
@@ -19,10 +17,6 @@ const PATTERNS_MAX = 5;
 export interface ScopedUsers {
   /** `token "ci"`, `SSO group "dev"`. */
   readonly names: readonly string[];
-  /** Those that are private, but may use every bridge. */
-  readonly ungranted: readonly string[];
-  /** Those of them that may also join every firewall group. */
-  readonly withAnyFirewall: readonly string[];
   readonly offers: readonly string[];
   /** The names of all VMs. Their directories are not searched. */
   readonly vms: readonly string[];
@@ -34,46 +28,27 @@ export async function scopedUsers(cluster: Cluster, now: number): Promise<Scoped
     ifKnown(cluster.call("GET /tokens")),
     ifKnown(cluster.call("GET /oidc")),
   ]);
-  const operators = (matches: (user: Pick<User, "scope">) => unknown): readonly string[] => [
-    ...(tokens?.items ?? []).filter(({ role, expires }) => role === "operator" && expires > now).filter(
-      matches,
-    ).map(({ name }) => `token "${name}"`),
-    ...(oidc?.groups ?? []).filter(({ role }) => role === "operator").filter(matches).map(({ name }) =>
+  const names = [
+    ...(tokens?.items ?? []).filter(({ role, scope, expires }) =>
+      role === "operator" && scope && expires > now
+    )
+      .map(({ name }) => `token "${name}"`),
+    ...(oidc?.groups ?? []).filter(({ role }) => role === "operator").map(({ name }) =>
       `SSO group "${name}"`
     ),
   ];
-  const names = operators(({ scope }) => scope);
-  const ungranted = operators(({ scope }) => scope?.private && !scope.networks);
-  const withAnyFirewall = operators(({ scope }) => scope?.private && !grantedFirewalls(scope));
   if (names.length === 0) return undefined;
   const [defaults, vms] = await Promise.all([cluster.call("GET /defaults"), cluster.vms()]);
   return {
     names,
-    ungranted,
-    withAnyFirewall,
     offers: defaults.offers ?? [],
     vms: vms.map(({ name }) => name),
   };
 }
 
-/** Names the private teams that can reach the hosts' own network, or join other teams' firewall groups. */
-export function grantAdvice({ ungranted, withAnyFirewall }: ScopedUsers): readonly Problem[] {
-  if (ungranted.length === 0) return [];
-  const firewalls = withAnyFirewall.length > 0
-    ? `; ${listed(withAnyFirewall)} can also join other teams' firewall groups`
-    : "";
-  return [{
-    what: `${
-      listed(ungranted)
-    } can connect VMs to every bridge, including the hosts' own, despite a private scope${firewalls}`,
-    todo: "grant each its networks: virtx token update NAME --net NETWORK, " +
-      "or virtx oidc group set with --net; add --firewall for the groups that it needs",
-  }];
-}
-
 /** Names the scoped tokens that cannot attach some ISOs for lack of an offer. */
 export async function tokenAdvice(
-  { names, offers, vms }: Omit<ScopedUsers, "ungranted" | "withAnyFirewall">,
+  { names, offers, vms }: ScopedUsers,
   files: Pick<Files, "names" | "directories">,
 ): Promise<readonly Problem[]> {
   const lost = (await findIsos(files, vms))

@@ -384,6 +384,7 @@ export const PROBLEM_CODES = {
     msg`Install virtxd on those hosts, or remove them`,
   ],
   restic_missing: ["warning", "restic is not installed", msg`Install restic on the host, and restart virtxd`],
+  scope_open: ["warning", "A scope reaches beyond its VMs", msg`Make it private, and grant it its networks`],
   secrets_unavailable: [
     "warning",
     "Secrets are unavailable",

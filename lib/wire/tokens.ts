@@ -3,6 +3,7 @@ import { type Role, ROLES } from "../model/access/principal.ts";
 import { text, timestamp, Uuid } from "./fields.ts";
 import * as z from "./zod.ts";
 import { GRANT_RULE, parseGrant } from "../model/access/network_grant.ts";
+import { ANY } from "../model/access/scope_defaults.ts";
 import { GROUP_NAME, GROUP_NAME_RULE } from "../model/network.ts";
 
 /** The most hosts in a scope. */
@@ -50,18 +51,25 @@ const Scope = z.strictObject({
       "are made at the same time by several hosts, or continue in the background, can exceed it together",
   }),
   private: z.boolean().optional().openapi({
-    description: "All other VMs are hidden from the user",
+    description:
+      "All other VMs are hidden from the user. A new scope is private unless this is false, or it is a viewer's",
   }),
-  networks: z.array(z.string().refine((grant) => parseGrant(grant) !== undefined, GRANT_RULE)).max(GRANTS_MAX)
+  networks: z.array(
+    z.string().refine((grant) => grant === ANY || parseGrant(grant) !== undefined, GRANT_RULE),
+  ).max(GRANTS_MAX)
     .readonly().optional().openapi({
       description:
         "What its VMs may be connected to, beside the managed networks whose `users` name it: lan, " +
-        "bridge=br0 (untagged), bridge=br0,vlan=20 or network=default. Without it, every bridge is allowed",
+        "bridge=br0 (untagged), bridge=br0,vlan=20 or network=default. A new scope has none. " +
+        "In a request, * alone grants every bridge; an answer then lacks this field",
     }),
-  firewalls: z.array(z.string().refine((name) => GROUP_NAME.test(name), GROUP_NAME_RULE)).max(GRANTS_MAX)
+  firewalls: z.array(z.string().refine((name) => name === ANY || GROUP_NAME.test(name), GROUP_NAME_RULE)).max(
+    GRANTS_MAX,
+  )
     .readonly().optional().openapi({
       description:
-        "The firewall groups that its NICs may name. Without it all, or none with `private` and `networks`",
+        "The firewall groups that its NICs may name. A new scope has none. In a request, * alone grants all; " +
+        "an answer without this field means that, unless it has `private` and `networks`",
     }),
   file_restore: z.boolean().optional().openapi({
     description: "It may list and fetch single files in its backups and snapshots",

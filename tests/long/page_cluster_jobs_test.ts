@@ -229,7 +229,6 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       "Name": "hidden",
       "Role": "operator",
       "Only VMs with this tag": "team=blue",
-      "Hide all other VMs": true,
       "Networks and bridges": "bridge=br0",
       "Only these firewall groups": "web",
       "Allow file restores": true,
@@ -266,7 +265,11 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
       client: "virtx",
       claim: "groups",
       roles: { viewer: ["staff", "Domain Users"], operator: [], admin: [admin] },
-      groups: [{ name: "green", role: "operator", scope: { name: "green*", limits: { disk: 2 ** 20 } } }],
+      groups: [{
+        name: "green",
+        role: "operator",
+        scope: { name: "green*", limits: { disk: 2 ** 20 }, private: true, networks: [], firewalls: [] },
+      }],
     });
     await ui.look("sso");
     await does("Remove green");

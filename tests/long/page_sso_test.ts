@@ -117,6 +117,7 @@ Deno.test("Chromium signs in by a link and at Keycloak, under the site's own nam
     assert.deepEqual((await whoami(other)).scope, {
       custom: { name: "team", value: "blue" },
       limits: { vms: 1 },
+      ...{ private: true, networks: [], firewalls: [] },
     });
     await virtx("team create green --max-vms 2");
     await virtx("oidc group set blue --team green");

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import type { Role } from "../../lib/model/access/principal.ts";
+import { explicitScope } from "../../lib/model/access/scope_defaults.ts";
 import { SecuredDaemon, type SecuredDaemonOptions } from "./secured_daemon.ts";
 
 /** A secured daemon, its administrator, and teams whose requests are written as `PUT /vms/…`. */
@@ -30,8 +32,9 @@ export async function teamScene(options?: SecuredDaemonOptions) {
     return { open, send, does };
   };
   const admin = userOf(await host.createToken("root", "admin"));
-  const team = async (name: string, scope: object, role = "operator") => {
-    const request = { name, role, expires: Date.now() + 3_600_000, scope };
+  /** @param scope as it is to be stored, so what it does not list is unrestricted */
+  const team = async (name: string, scope: object, role: Role = "operator") => {
+    const request = { name, role, expires: Date.now() + 3_600_000, scope: explicitScope(scope, role) };
     return userOf((await admin.does("POST /tokens", request)).token);
   };
   const moved = held.move();

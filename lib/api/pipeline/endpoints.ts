@@ -8,6 +8,7 @@ import { type RiskOf, withDryRun } from "./dry_run.ts";
 import type { BodyReader } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
+import { hidingOemStrings } from "./oem_guard.ts";
 import type { PrivacyGuard } from "./privacy_guard.ts";
 import type { Auditing } from "./auditing.ts";
 import { authorize } from "./authorization.ts";
@@ -155,7 +156,17 @@ export class Endpoints {
   ): OperationHandler<Query, Body> {
     return this.#rights.guarded(
       operation,
-      (input) => this.#privacy.answer(operation, input, () => this.#guard.answer(operation, input, handler)),
+      (input) =>
+        this.#privacy.answer(
+          operation,
+          input,
+          () =>
+            hidingOemStrings(
+              operation.id,
+              input.exchange.principal,
+              () => this.#guard.answer(operation, input, handler),
+            ),
+        ),
     );
   }
 

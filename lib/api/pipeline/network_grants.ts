@@ -8,6 +8,7 @@ import {
   parseGrant,
 } from "../../model/access/network_grant.ts";
 import type { User } from "../../model/access/principal.ts";
+import { ANY } from "../../model/access/scope_defaults.ts";
 import type { VmScope } from "../../model/access/vm_scope.ts";
 import { staticAddresses } from "../../model/definition/cloud_init.ts";
 import { isOnSameNetwork, matchNets } from "../../model/definition/same_devices.ts";
@@ -81,9 +82,10 @@ export class NetworkGrants {
   /** Checks the scopes that an administrator gives. @throws VirtxError conflict, invalid */
   async requireGrantable(...scopes: readonly (VmScope | undefined)[]): Promise<void> {
     if (!scopes.some((scope = {}) => hasGrants(scope))) return;
-    const granted = (kind: "networks" | "firewalls"): readonly string[] => [
-      ...new Set(scopes.flatMap((scope) => scope?.[kind] ?? [])),
-    ];
+    const granted = (kind: "networks" | "firewalls"): readonly string[] =>
+      [
+        ...new Set(scopes.flatMap((scope) => scope?.[kind] ?? [])),
+      ].filter((grant) => grant !== ANY);
     const [unsecured] = this.o.unsecuredHosts();
     if (unsecured !== undefined) {
       throw new VirtxError(
@@ -142,11 +144,11 @@ export class NetworkGrants {
     return msg`it may use the networks that already name it as a user: ${safe(listed(names))}`;
   }
 
-  /** A warning for a new private team that no network admits. Forms offer it none of the hosts' bridges. */
+  /** A warning for a new team that no network admits, unless its request says so. */
   async lackedBy(team: string, scope: VmScope | undefined): Promise<Message | undefined> {
-    if (!scope?.private || scope.networks !== undefined) return undefined;
+    if (scope?.networks !== undefined) return undefined;
     const usable = await this.#ask((networks) =>
-      networks.usableBy({ kind: "user", name: "", role: "operator", team, scope })
+      networks.usableBy({ kind: "user", name: "", role: "operator", team, scope: scope ?? {} })
     );
     if (usable === undefined || usable.length > 0) return undefined;
     return msg`it has no network of its own yet; grant it one`;

@@ -13,9 +13,6 @@ const OF_SCOPES: Meanings = {
   "scope.name": "VMs of any name",
   "scope.custom": "the default selection of VMs",
   "scope.hosts": "all hosts",
-  "scope.private": "a view of all VMs",
-  "scope.networks": "every bridge, or write [] for none",
-  "scope.firewalls": "the default of all firewall groups, or write [] for none",
   "scope.limits": "no quota",
   "scope.limits.vms": "no limit",
   "scope.limits.vcpus": "no limit",
@@ -25,7 +22,7 @@ const OF_SCOPES: Meanings = {
 const OF_JOBS: Meanings = { only: "all VMs of the selector" };
 
 const BY_KIND: ReadonlyMap<string, Meanings> = new Map([
-  ["team", { scope: "every bridge and no quota", ...OF_SCOPES }],
+  ["team", { scope: "no quota", ...OF_SCOPES }],
   ["user", OF_SCOPES],
   ["backup-job", OF_JOBS],
   ["snapshot-job", OF_JOBS],

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Scopes in files, which have host names and sizes with units where the API has UUIDs and MiB. */
+import type { Role } from "../../model/access/principal.ts";
+import { ANY, explicitScope } from "../../model/access/scope_defaults.ts";
 import type { VmScope } from "../../model/access/vm_scope.ts";
 import { formatSize } from "../../model/sizes.ts";
 import { Issues } from "../../model/rules.ts";
@@ -10,14 +12,15 @@ import { type Fields, type Need, requireNone, type Site } from "./kind.ts";
 
 const SIZES = ["memory", "disk"] as const;
 
-export function scopeInFile(scope: VmScope, { directory }: Site): Fields {
+/** @param stored as the server has it */
+export function scopeInFile(stored: VmScope, { directory }: Site, role: Role = "operator"): Fields {
+  const scope = explicitScope(stored, role);
   const limits: Record<string, unknown> = { ...scope.limits };
   for (const key of SIZES) limits[key] = sizeText(scope.limits?.[key]);
   return given({
     ...scope,
     hosts: scope.hosts?.map(directory.hostName),
     limits: Object.keys(given(limits)).length > 0 ? given(limits) : undefined,
-    private: scope.private || undefined,
     file_restore: scope.file_restore || undefined,
   });
 }
@@ -32,13 +35,18 @@ export async function scopeFromFile(written: unknown, { directory }: Site): Prom
   issues.check(isTable(writtenLimits), "scope.limits", "must be a table such as {vms: 10}");
   issues.check(hosts === undefined || Boolean(hosts), "scope.hosts", "must be a list of hosts");
   issues.check(typeof (rest.private ?? false) === "boolean", "scope.private", "must be true or false");
+  for (const key of ["networks", "firewalls"]) {
+    issues.check(Array.isArray(rest[key] ?? []), `scope.${key}`, "must be a list");
+  }
   requireNone(issues.found);
   const limits = writtenLimits && { ...writtenLimits };
   for (const key of SIZES) {
     if (limits?.[key] !== undefined) limits[key] = sizeOf(String(limits[key]), `scope.limits.${key}`);
   }
   const found = hosts && await Array.fromAsync([hosts].flat(), (ref) => directory.host(String(ref)));
-  return given({ ...rest, hosts: found?.map(({ uuid }: { uuid: string }) => uuid), limits });
+  // A key without a value counts as missing.
+  const parts = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== null));
+  return given({ ...parts, hosts: found?.map(({ uuid }: { uuid: string }) => uuid), limits });
 }
 
 /** The managed networks and firewall groups that a scope is granted. */
@@ -47,7 +55,7 @@ export function scopeNeeds({ scope }: Fields): readonly Need[] {
   return [
     ...[networks].flat().filter((grant) => !String(grant).includes("=")).map((name) => `network/${name}`),
     ...[firewalls].flat().map((name) => `firewall/${name}`),
-  ].map((id) => ({ id, field: "scope" }));
+  ].filter((id) => !id.endsWith(`/${ANY}`)).map((id) => ({ id, field: "scope" }));
 }
 
 /**

@@ -4,6 +4,8 @@ import { VirtxError } from "../../model/error.ts";
 import type { VmScope } from "../../model/access/vm_scope.ts";
 import type { Input } from "../core/input.ts";
 import { sizeOf } from "../output/units.ts";
+import { ANY } from "../../model/access/scope_defaults.ts";
+import { eitherFlag } from "./either_flag.ts";
 import { parseSelector } from "./selector.ts";
 import { GRANT_RULE, parseGrant } from "../../model/access/network_grant.ts";
 
@@ -21,7 +23,7 @@ export async function scopeIn(given: Input, cluster: Cluster): Promise<VmScope |
     custom: custom === undefined ? undefined : { name: custom.slice(0, at), value: custom.slice(at + 1) },
     hosts: refs.length > 0 ? (await cluster.findHosts(refs, known)).map(({ uuid }) => uuid) : undefined,
     limits: limitsIn(input),
-    private: input.flag("private") || undefined,
+    private: eitherFlag(input, "private", "no-private"),
     networks: listIn(input, "net")?.map(grantIn),
     firewalls: listIn(input, "firewall"),
     file_restore: input.flag("file-restore") ? input.string("file-restore") === "yes" : undefined,
@@ -49,13 +51,16 @@ function numberIn(input: Input, flag: string): number | undefined {
 }
 
 function listIn(input: Input, flag: string): readonly string[] | undefined {
-  return input.flag(flag) ? [...new Set(input.strings(flag))].filter((one) => one !== "none") : undefined;
+  if (!input.flag(flag)) return undefined;
+  return [...new Set(input.strings(flag))].filter((one) => one !== "none").map((one) =>
+    one === "any" ? ANY : one
+  );
 }
 
 /** @throws VirtxError invalid */
 function grantIn(text: string): string {
   const grant = text.replace(/^managed=/, "");
-  if (parseGrant(grant)) return grant;
+  if (grant === ANY || parseGrant(grant)) return grant;
   throw new VirtxError("invalid", `--net ${GRANT_RULE}, not ${JSON.stringify(text)}`);
 }
 

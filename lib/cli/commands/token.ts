@@ -32,19 +32,20 @@ export const SCOPE_FLAGS: readonly Flag[] = [
     repeat: true,
     summary: "Restrict it to one host: other hosts' resources cannot be seen or changed; also for viewers",
   },
-  { name: "private", summary: "Hide all VMs outside its scope; also for viewers" },
+  { name: "private", summary: "Hide all VMs outside its scope (default, except for viewers)" },
+  { name: "no-private", summary: "Let it see all VMs" },
   {
     name: "net",
     alias: "network",
     value: "<network>",
     repeat: true,
-    summary: "Grant a network, and deny all other bridges: lan, bridge=br0[,vlan=20], or none",
+    summary: "Grant a network: lan, bridge=br0[,vlan=20], any for every bridge, or none (default)",
   },
   {
     name: "firewall",
     value: "<group>",
     repeat: true,
-    summary: "Its NICs may only name these firewall groups, or none",
+    summary: "Grant a firewall group for its NICs; or any, or none (default)",
   },
   {
     name: "file-restore",

@@ -29,7 +29,7 @@ export const TEAMS_CLI: CliFeature = {
           { name: "adopt", summary: "Accept the VMs and data that a deleted team with its tag has left" },
         ],
         examples: [{
-          command: "virtx team set blue --private --net none --max-vms 10",
+          command: "virtx team set blue --max-vms 10",
           summary: "A team that sees only its own VMs",
         }],
         load: runner("set"),

@@ -14,10 +14,17 @@ import { once } from "../../std/once.ts";
 import { addTeamOperations } from "./routes/teams.ts";
 import { CLAIM_LISTS } from "./schema/claims.ts";
 import { leftoversOf } from "./server/leftovers.ts";
+import { reportOpenScopes } from "./server/open_scopes.ts";
 import { Teams } from "./server/teams.ts";
 
+const REVIEW_MS = 15_000;
+
 export const teamsFeature: ServerFeature<() => Teams> = {
-  open({ core, context: { clock, log }, api, apiPorts }) {
+  open({ core, context: { clock, log, health }, api, apiPorts, every }) {
+    const { access } = core;
+    if (access) {
+      every(REVIEW_MS, "check the scopes", () => reportOpenScopes(access.list.current, health, clock()));
+    }
     const lists = once(() => core.kinds.of(CLAIM_LISTS));
     const claims = once(async () => {
       const { SharedClaims } = await import("./server/shared_claims.ts");

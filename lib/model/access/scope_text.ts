@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { formatSize } from "../sizes.ts";
+import { ANY } from "./scope_defaults.ts";
 import type { VmAmounts, VmScope } from "./vm_scope.ts";
 
 /** The amounts that can be limited, with their names in messages. Memory and disks are in MiB. */
@@ -23,10 +24,14 @@ export function scopeText(
     ...hosts === undefined ? [] : [`host ${hosts.map((host) => nameOf(host) ?? host).join(" or ")}`],
     ...most.length === 0 ? [] : [`at most ${most.join(" and ")}`],
     ...isPrivate ? ["private"] : [],
-    ...networks ? [networks.length > 0 ? `on ${networks.join(" or ")}` : "no bridges"] : [],
-    ...firewalls ? [`firewall ${firewalls.join(" or ") || "none"}`] : [],
+    ...networks ? [networks.length > 0 ? `on ${grantsText(networks, "any bridge")}` : "no bridges"] : [],
+    ...firewalls?.length ? [`firewall ${grantsText(firewalls, "any")}`] : [],
     ...file_restore ? ["file restores"] : [],
   ].join(", ");
+}
+
+function grantsText(grants: readonly string[], all: string): string {
+  return grants.includes(ANY) ? all : grants.join(" or ");
 }
 
 /** What a token, account or SSO group reaches: `team blue`, its own scope, or `all`. */

@@ -9,7 +9,8 @@ import { ChipsField } from "../widgets/chips.tsx";
 import { SizeField } from "../widgets/units.tsx";
 import { TagField } from "../widgets/vms.tsx";
 import { FirewallsField, NetworksField } from "./grant_fields.tsx";
-import { GRANT_RULE, parseGrant } from "../../model/access/network_grant.ts";
+import { ANY, storedScope } from "../../model/access/scope_defaults.ts";
+import { GRANT_RULE, grantedFirewalls, parseGrant } from "../../model/access/network_grant.ts";
 import { linesOf } from "../parts/tags.tsx";
 
 /** The scope and quotas of a token or an SSO group, by the names of their flags. */
@@ -23,15 +24,15 @@ export const ROLE_OPTIONS = [
   ["admin", "Admin: manages everything"],
 ] as const;
 
-export function scopeValues(scope: VmScope = {}): Texts {
+export function scopeValues(stored?: VmScope): Texts {
+  const scope = stored ?? storedScope({}, "operator");
   const { name = "", custom, hosts = [], limits = {} } = scope;
   return {
     "private": scope.private ?? false,
     "file-restore": scope.file_restore ?? false,
-    // An existing scope keeps its reach, and a new one gets no bridge.
-    "anyBridge": Object.keys(scope).length > 0 && !scope.networks,
+    "anyBridge": !scope.networks,
     "net": scope.networks?.join("\n") ?? "",
-    "firewall": orNone(scope.firewalls?.join(", ")) ?? "",
+    "firewall": grantedFirewalls(scope)?.join(", ") ?? "any",
     "vms": name,
     "custom": custom ? `${custom.name}=${custom.value}` : "",
     "host": hosts.map((uuid) => cluster.hosts.get(uuid)?.name ?? uuid).join(", "),
@@ -83,7 +84,7 @@ export function scopeFields(
       key: "firewall",
       label: "Only these firewall groups",
       widget: FirewallsField,
-      placeholder: isPrivate && !anyBridge ? "None" : "All",
+      placeholder: "None",
     },
     {
       key: "file-restore",
@@ -93,9 +94,11 @@ export function scopeFields(
   ] as const;
   const hasSelection = values.custom || values.vms || values.host;
   // A private viewer sees what it is granted.
-  const seen = hasSelection ? grants.filter(({ key }) => key !== "file-restore") : [];
+  const seen = grants.filter(({ key }) => key !== "file-restore");
   if (role === "admin") return [];
-  if (role === "viewer") return [host, hidden, ...isPrivate ? [...selection, ...seen] : []];
+  if (role === "viewer") {
+    return [host, ...selection, ...hasSelection ? [hidden, ...isPrivate ? seen : []] : []];
+  }
   return [
     host,
     ...selection,
@@ -103,8 +106,7 @@ export function scopeFields(
     { key: "max-vcpus", label: "vCPU quota", ...quota },
     { key: "max-memory", label: "Memory quota", ...quota, widget: SizeField },
     { key: "max-disk", label: "Disk quota", ...quota, widget: SizeField },
-    hidden,
-    ...hasSelection ? grants : [],
+    ...hasSelection ? [hidden, ...grants] : [],
   ];
 }
 
@@ -113,9 +115,10 @@ export function scopeOf(
   values: Texts & { readonly role: string },
 ): { readonly scope: VmScope | undefined; readonly words: readonly string[] } {
   const fields = scopeFields(values);
-  const { anyBridge: _, ...v }: Partial<Texts> = Object.fromEntries(
+  const { anyBridge, ...v }: Partial<Texts> = Object.fromEntries(
     fields.flatMap(({ key }) => values[key] ? [[key, values[key]]] : []),
   );
+  const shows = (field: keyof Texts): boolean => fields.some(({ key }) => key === field);
   const unlessEmpty = <T extends object>(all: T): T | undefined =>
     Object.values(all).some((one) => one !== undefined) ? all : undefined;
   const scope = unlessEmpty({
@@ -132,22 +135,22 @@ export function scopeOf(
       memory: sizeIn(v, "max-memory"),
       disk: sizeIn(v, "max-disk"),
     }),
-    private: v.private || undefined,
-    networks: fields.some(({ key }) => key === "net") ? parsed(values, "net", grantsIn) : undefined,
-    firewalls: parsed(v, "firewall", itemsOf)?.filter((group) => group !== "none"),
+    private: shows("private") ? values.private : undefined,
+    networks: anyBridge ? [ANY] : shows("net") ? parsed(values, "net", grantsIn) : undefined,
+    firewalls: parsed(v, "firewall", itemsOf)?.filter((group) => group !== "none").map((group) =>
+      group === "any" ? ANY : group
+    ),
     file_restore: v["file-restore"],
   });
-  if (scope?.private && !(scope.name ?? scope.custom ?? scope.hosts)) {
-    throw new Error("To hide all other VMs, choose a tag, a name or some hosts.");
-  }
   return {
     scope,
     words: flags({
       role: values.role,
       ...v,
       host: parsed(v, "host", itemsOf),
-      net: orNone(scope?.networks),
-      firewall: orNone(scope?.firewalls),
+      "no-private": scope?.private === false,
+      net: anyBridge ? "any" : orNone(scope?.networks),
+      firewall: parsed(v, "firewall", itemsOf),
       "file-restore": scope?.file_restore && "yes",
     }),
   };

@@ -35,6 +35,10 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
 const UPGRADE_STEPS: readonly (readonly [RegExp, string])[] = [
   [/backup job (set|create) \S+(?=.* --schedule )(?!.* --pool )/, "$& --pool /vms"],
   [/--backup-every \d\S*(?!.* --backup-pool )/, "$& --backup-pool /vms"],
+  [
+    /--role operator (?=.*--(tag|custom|vms|host) )(?!.*--(private|net|team) )/,
+    "$&--no-private --net any --firewall any ",
+  ],
 ];
 
 export function upgraded(line: string): string {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../../http/respond.ts";
+import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { OIDC_SETTINGS } from "../../../model/access/kinds.ts";
 import type { OidcGroupOptions, OidcOptions } from "../../../model/api.gen.ts";
 import { DRY_RUN, type Mode, type SetMode } from "../../../model/dry_run.ts";
@@ -53,7 +54,10 @@ export function addOidcOperations(
   };
   const set = async ({ client_secret: value, ...options }: OidcOptions, by: string, mode: Mode = {}) => {
     await o.grants.requireGrantable(...options.groups?.map(({ scope }) => scope) ?? []);
-    const next = { ...options, ...await locate(options) };
+    const groups = options.groups?.map((group) =>
+      group.team ? group : { ...group, scope: storedScope(group.scope, group.role) }
+    );
+    const next = { ...options, ...groups && { groups }, ...await locate(options) };
     if (value) {
       await setSettings(next, { ...mode, ...DRY_RUN });
       // First, so that the new client never lacks it.
@@ -199,7 +203,7 @@ export function addOidcOperations(
     kind: OIDC_SETTINGS,
   }, async ({ name, body }, mode) => {
     await o.grants.requireGrantable(body.scope);
-    await setGroup(name, body, mode);
+    await setGroup(name, { ...body, scope: body.scope && storedScope(body.scope, body.role) }, mode);
   });
 
   addObjectChange(endpoints, {

@@ -5,6 +5,7 @@ import { idOfToken } from "../../../access/token.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TOKENS } from "../../../model/access/kinds.ts";
 import { latestExpiryOf, LIFE_MAX_DAYS } from "../../../model/access/token_expiry.ts";
+import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { mergedScope } from "../../../model/access/vm_scope.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
@@ -88,7 +89,7 @@ export function addTokenOperations(
     const access = required(`create token "${body.name}"`);
     requireFuture(body.expires, o.clock());
     await o.grants.requireGrantable(body.scope);
-    const request = { ...body, by };
+    const request = { ...body, scope: body.scope && storedScope(body.scope, body.role), by };
     if (body.certificate !== undefined) {
       const certificate = certificateIn(body.certificate, o.clock());
       return toJson(await access.registerCertificate(request, certificate, mode));
@@ -237,7 +238,12 @@ export function updatedGrant(
   const grant = {
     role,
     expires: expires ?? token.expires,
-    scope: parts ? mergedScope(kept, parts) : kept,
+    scope: kept && role === "operator" && token.role === "viewer"
+      // A viewer's scope says nothing of grants.
+      ? storedScope(mergedScope(kept, parts ?? {}), role)
+      : parts
+      ? storedScope(parts, role, kept)
+      : kept,
     team,
   };
   const [issue] = TokenCreateOptionsSchema.safeParse({ name: token.name, ...grant }).error?.issues ?? [];

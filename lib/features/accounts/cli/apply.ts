@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Fields, Kind } from "../../../cli/apply/kind.ts";
+import type { Fields, Kind, Site } from "../../../cli/apply/kind.ts";
 import { namedObject } from "../../../cli/apply/objects.ts";
 import { scopeFromFile, scopeInFile, scopeNeeds } from "../../../cli/apply/scopes.ts";
 import { requestFor } from "../../../client/routes.ts";
+import type { Role } from "../../../model/access/principal.ts";
+import { storedScope } from "../../../model/access/scope_defaults.ts";
 import type { UserInviteOptions } from "../../../model/api.gen.ts";
 import { ignoring } from "../../../model/error.ts";
 import { given } from "../../../std/given.ts";
@@ -13,7 +15,7 @@ export const KINDS: readonly Kind[] = [namedObject("user", {
     // An export must also work against openSUSE/virtx, and in a cluster that is not secured.
     const listing = site.cluster.call("GET /users").catch(ignoring("not_found", "unimplemented"));
     return (await listing)?.items.map(({ id, name, role, scope, team, disabled }) => (
-      { id, name, role, team, disabled, scope: scope && !team ? scopeInFile(scope, site) : undefined }
+      { id, name, role, team, disabled, scope: scope && !team ? scopeInFile(scope, site, role) : undefined }
     )) ?? [];
   },
   async complete({ role = "viewer", team, scope, disabled }, site, now, name) {
@@ -21,7 +23,7 @@ export const KINDS: readonly Kind[] = [namedObject("user", {
     return given({
       role,
       team,
-      scope: scope && scopeInFile(await scopeFromFile(scope, site), site),
+      scope: scope && await completeScope(scope, role as Role, site),
       // A file that does not mention it must not undo `user disable`.
       disabled: disabled ?? now?.disabled,
     });
@@ -44,3 +46,9 @@ export const KINDS: readonly Kind[] = [namedObject("user", {
   },
   remove: (_name, _site, { id }) => requestFor("DELETE /users/{name}", { name: id }),
 })];
+
+/** An empty table is no scope, so it gets no defaults. */
+async function completeScope(written: unknown, role: Role, site: Site): Promise<Fields> {
+  const scope = await scopeFromFile(written, site);
+  return Object.keys(scope).length === 0 ? {} : scopeInFile(storedScope(scope, role), site, role);
+}

@@ -6,6 +6,7 @@ import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { byName } from "../../../std/by_name.ts";
 import { LOGIN_POLICY, settingsOf, USERS } from "../model/kinds.ts";
+import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { credentialsText } from "../../../model/access/credentials_text.ts";
 import {
   InvitedUserSchema,
@@ -49,7 +50,10 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
   }, async ({ body }, mode, by) => {
     const all = await users();
     await grants.requireGrantable(body.scope);
-    return await invitation(201, await all.invite({ ...body, by }, mode));
+    return await invitation(
+      201,
+      await all.invite({ ...body, scope: body.scope && storedScope(body.scope, body.role), by }, mode),
+    );
   });
 
   endpoints.add({

@@ -2,6 +2,7 @@
 import type { Kind } from "../../../cli/apply/kind.ts";
 import { clusterObject } from "../../../cli/apply/objects.ts";
 import { scopeFromFile, scopeInFile, scopeNeeds } from "../../../cli/apply/scopes.ts";
+import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { ignoring } from "../../../model/error.ts";
 import { withTeamTag } from "../model/hand_over.ts";
 
@@ -12,7 +13,7 @@ export const KINDS: readonly Kind[] = [clusterObject("team", "/teams", {
     return (await listing)?.items.map(({ name, scope }) => ({ name, scope: scopeInFile(scope, site) })) ?? [];
   },
   complete: async ({ scope }, site, _now, name) => ({
-    scope: scopeInFile(withTeamTag(name, await scopeFromFile(scope, site)), site),
+    scope: scopeInFile(withTeamTag(name, storedScope(await scopeFromFile(scope, site), "operator")), site),
   }),
   needs: scopeNeeds,
   toBody: async ({ scope }, site) => ({ scope: await scopeFromFile(scope, site), reset_scope: true }),

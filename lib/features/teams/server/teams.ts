@@ -8,7 +8,7 @@ import { newTokenId } from "../../../access/token.ts";
 import { logFailure } from "../../../diagnostics/defect.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import { TEAMS } from "../../../model/access/kinds.ts";
-import { mergedScope } from "../../../model/access/vm_scope.ts";
+import { storedScope } from "../../../model/access/scope_defaults.ts";
 import type { Team, TeamMember } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode, type SetMode } from "../../../model/dry_run.ts";
 import { orFailure, VirtxError } from "../../../model/error.ts";
@@ -68,7 +68,10 @@ export class Teams {
   async set(name: string, options: TeamOptions, by: string, mode: SetMode): Promise<void> {
     const fresh = { id: newTokenId(), name, created: this.#o.clock(), by };
     const scopeAfter = (before: StoredTeam | undefined) =>
-      withTeamTag(name, mergedScope(options.reset_scope ? undefined : before?.scope, options.scope ?? {}));
+      withTeamTag(
+        name,
+        storedScope(options.scope ?? {}, "operator", options.reset_scope ? undefined : before?.scope),
+      );
     const { current } = this.#o.access.list;
     const { custom: tag } = scopeAfter(current.teams?.find((team) => team.name === name));
     const isFormer = current.formerTeamTags?.some((former) => isSameData(former, tag));

@@ -64,7 +64,6 @@ async function edit(listed?: Team): Promise<void> {
     ...scopeValues(old?.scope),
     // Among several networks, the wrong one would join the team to others.
     ...network && !another && { net: network.name },
-    private: old ? !!old.scope.private : true,
     adopt: false as boolean,
   };
   const completed = (values: typeof initial): Parameters<typeof scopeOf>[0] => ({

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import * as fc from "fast-check";
 import { definitionFromFlags } from "../../../../lib/cli/definition/flags.ts";
-import { grantAdvice, scopedUsers } from "../../../../lib/doctor/token_advice.ts";
 import { grantOf, parseGrant } from "../../../../lib/model/access/network_grant.ts";
 import { passwordDocument } from "../../../../lib/model/definition/cloud_init.ts";
 import type { Vmdef } from "../../../../lib/model/vm.ts";
@@ -189,18 +188,10 @@ Deno.test("a team uses what it is granted", async (t) => {
     await teal.does(tagging, { set: [{ name: "env", value: "test" }] });
   });
 
-  await t.step("a token without a grant keeps its reach, and doctor names it", async () => {
+  await t.step("a token that has every bridge can be given a list instead", async () => {
     const old = await team("old", { name: "old*", private: true });
     const create = ["POST /vms?dry_run=true", defined("old", "bridge=br0")] as const;
     await old.does(...create);
-    const cluster = {
-      call: (line: string) => line === "GET /oidc" ? Promise.resolve({}) : admin.does(line),
-      vms: () => [],
-      hosts: () => [],
-    };
-    const [advice] = grantAdvice(await scopedUsers(cluster as never, Date.now()) ?? assert.fail());
-    assert.match(advice?.what ?? "", /^token "old" can connect VMs to every bridge/);
-    assert.match(advice?.what ?? "", /token "old" can also join other teams' firewall groups/);
     const grant = (net: string) => runInProcess(`token update old --net ${net} --server unix:${host.socket}`);
     assert.match((await grant("br0")).stderr, /write bridge=br0/);
     assert.equal((await grant("none")).code, 0);
