@@ -23,14 +23,14 @@ Deno.test("storedScope gives a new scope the least, and changes only what a requ
   assert.throws(() => storedScope({ name, firewalls: ["*"] }, "operator"), /has to list its firewall groups/);
 });
 
-Deno.test("a stored scope keeps its reach when it is exported and applied", () => {
+Deno.test("a stored scope keeps its reach when it is exported and applied", async () => {
   const grants = fc.constantFrom([], ["lan"]);
   const scopes = fc.record(
     { private: fc.constant(true), networks: grants, firewalls: grants },
     { requiredKeys: [] },
   );
   const reach = (scope: VmScope) => [scope.private, scope.networks, grantedFirewalls(scope)];
-  fc.assert(
+  await fc.assert(
     fc.property(scopes, (stored) => {
       assert.deepEqual(reach(storedScope(explicitScope(stored, "operator"), "operator")), reach(stored));
     }),

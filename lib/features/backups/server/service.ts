@@ -63,7 +63,7 @@ export class BackupService implements LazyBackups {
     return this.#o.backupServices;
   }
 
-  get pools(): Pick<Storage["pools"], "takenFor"> {
+  get pools(): Pick<Storage["pools"], "takenFor" | "forBackups"> {
     return this.#o.storage.pools;
   }
 
