@@ -83,6 +83,7 @@ export async function readDurations(file: string | URL = DURATIONS_FILE): Promis
 
 /** Writes new durations to a file. It keeps its others, except for those of tests that no longer exist. */
 export async function updateDurations(path: string, changed: Durations, tree: SourceTree): Promise<void> {
+  await Deno.mkdir(dirname(path), { recursive: true });
   using directory = await Deno.open(dirname(path));
   await directory.lock(true); // runners may run side by side
   const all = [...await unlessMissing(readDurations(path)) ?? [], ...changed];
