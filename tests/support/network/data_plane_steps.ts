@@ -94,6 +94,21 @@ export async function dataPlaneSteps(t: Deno.TestContext, hosts: WiredHosts): Pr
     await hosts.in("sw", "ip route delete 10.77.0.0/24");
   });
 
+  await t.step("a host does not become a router between its other networks", async () => {
+    await hosts.sh(`ip netns add nas; ip -n h1 link add storage up type veth peer name eth0 netns nas
+      ip -n h1 address add 192.168.60.1/24 dev storage; ip -n nas address add 192.168.60.2/24 dev eth0
+      ip -n nas link set eth0 up; ip -n nas route add default via 192.168.60.1
+      ip -n sw route add 192.168.60.0/24 via 198.18.0.1`);
+    await paths(hosts, "h1 192.168.60.2", "!sw 192.168.60.2", "!nas 198.18.0.254 22");
+    const table = await hosts.in(
+      "h1",
+      "nft list table ip virtxd-transit; nft delete table ip virtxd-transit",
+    );
+    await paths(hosts, "sw 192.168.60.2");
+    await hosts.sh("ip netns exec h1 nft -f -; ip -n h1 link delete storage", table);
+    await hosts.in("sw", "ip route delete 192.168.60.0/24");
+  });
+
   await t.step("NAT covers IPv6 where a host has it, and the host keeps its advertised route", async () => {
     const route = "ip -6 route show default | grep 'proto ra'";
     const routed = (namespace: string): Promise<string> =>

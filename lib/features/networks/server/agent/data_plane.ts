@@ -17,7 +17,8 @@ import { output, TOOLS } from "../tools.ts";
 import { completed } from "./completed_plan.ts";
 import { deviceCommands, floodCommands, neighbourCommands, removals } from "./devices.ts";
 import { Dnsmasq, dnsmasqConfig, whyNoDns } from "./dnsmasq.ts";
-import { enableForwarding } from "./forwarding.ts";
+import { enableForwarding, endForwarding } from "./forwarding.ts";
+import { TransitLimits } from "./transit_limits.ts";
 import { Tables } from "./tables.ts";
 import { Connections } from "./connections.ts";
 
@@ -40,6 +41,7 @@ export class DataPlane implements AsyncDisposable {
   readonly devices: HostDevices = new HostDevices();
   readonly tables: Tables;
   readonly connections: Connections;
+  readonly #transit = new TransitLimits();
   readonly #servers = new Map<string, Dnsmasq>();
   /** The networks that work, with what they were set up from. */
   #working = new Map<string, { readonly network: Network; readonly ports: string }>();
@@ -69,7 +71,9 @@ export class DataPlane implements AsyncDisposable {
 
   /** Puts a plan's rules in force, also for open UDP flows. @throws VirtxError */
   async enforce(plan: Plan, facts: Facts): Promise<void> {
+    const { repairs } = this.tables;
     await this.tables.enforce(plan, facts);
+    await this.#transit.follow(this.tables.repairs > repairs);
     this.connections.follow(plan, addressesOf(facts));
   }
 
@@ -100,6 +104,9 @@ export class DataPlane implements AsyncDisposable {
     }
     // No device may exist without its rules.
     if (await this.#batch("ip", removals({ ...plan, networks }, facts))) facts = this.devices.read();
+    if (plan.networks.length === 0) {
+      await endForwarding(this.#transit, facts.links.map(({ ifname }) => ifname));
+    }
     await this.enforce(plan, facts);
     this.plan = plan;
     this.#source = { wanted, facts };
@@ -191,9 +198,10 @@ export class DataPlane implements AsyncDisposable {
     if (driver !== "overlay" || foreignDevice(network, facts)) return undefined;
     const isNew = !linkNamed(facts, bridgeOf(name));
     const routesIpv6 = hasRouter(network) && (hasGuests || published.length > 0) &&
-      await (isNew
-        ? enableForwarding([network])
-        : pass.routesIpv6 ??= enableForwarding(activeNetworks(this.plan).filter((one) => hasRouter(one))));
+      await (isNew ? enableForwarding([network], this.#transit) : pass.routesIpv6 ??= enableForwarding(
+        activeNetworks(this.plan).filter((one) => hasRouter(one)),
+        this.#transit,
+      ));
     if (!hasGuests) {
       // A resolver that is in the way listens on all addresses, so one success stands for all networks.
       const problem = pass.isDnsPortFree ? undefined : whyNoDns(network);

@@ -2,22 +2,39 @@
 import { BRIDGE_PREFIX, bridgeOf } from "../../../../model/network.ts";
 import type { Network } from "../../schema/networks.ts";
 import { output, TOOLS } from "../tools.ts";
+import { LIBVIRT_PREFIX, type TransitLimits } from "./transit_limits.ts";
 
 const IPV4 = "net.ipv4.ip_forward", IPV6 = `${keyOf("all")}.forwarding`;
 
 /** Turns on the forwarding that these networks need. Returns whether guests can leave by IPv6. */
-export async function enableForwarding(networks: readonly Network[]): Promise<boolean> {
+export async function enableForwarding(
+  networks: readonly Network[],
+  limits: TransitLimits,
+): Promise<boolean> {
   const bridges = networks.filter(({ subnet6 }) => subnet6).map(({ name }) =>
     `${keyOf(bridgeOf(name))}.forwarding`
   );
   const now = await sysctl(IPV4, IPV6, ...bridges);
-  if (now.get(IPV4) === "0") await sysctl(`${IPV4}=1`);
+  if (now.get(IPV4) === "0") {
+    await limits.impose("ip");
+    await sysctl(`${IPV4}=1`);
+  }
   if (!bridges.some((key) => now.has(key))) return false;
   if (!/^default/m.test(await output(TOOLS.ip, "-6", "route", "show", "default"))) return false;
   // Guests drop a default route whose gateway does not call itself a router.
   const off = [IPV6, ...bridges].filter((key) => now.get(key) === "0");
+  if (off.includes(IPV6)) await limits.impose("ip6");
   if (off.length > 0) await enableIpv6(off);
   return true;
+}
+
+/** Undoes {@link enableForwarding}. It stays on for libvirt's networks, which need it too. */
+export async function endForwarding(limits: TransitLimits, devices: readonly string[]): Promise<void> {
+  const isNeeded = devices.some((name) => name.startsWith(LIBVIRT_PREFIX));
+  for (const family of await limits.inForce()) {
+    if (!isNeeded) await sysctl(`${family === "ip" ? IPV4 : IPV6}=0`);
+    await limits.lift(family);
+  }
 }
 
 /**
