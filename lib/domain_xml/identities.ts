@@ -27,6 +27,7 @@ import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { diskElements, sourcePath } from "./parse_devices.ts";
 import type { XmlNode } from "./xml/document.ts";
 import { attribute, child, children, element, trimmedText, type XmlElement } from "./xml/element.ts";
+import { foreignBases } from "./devices/layers.ts";
 
 const NAMESPACE = "virtxd-identities";
 
@@ -50,7 +51,7 @@ export function readIdentities(domain: XmlElement): Identities {
   const entries = new Set(record ? localChildren(record, "device") : []);
   const nodes = devicesOf(domain);
   const found = new Map<XmlElement, Identity>();
-  for (const fits of entries.size === 0 ? [] : [isAsRecorded, wasMoved]) {
+  for (const fits of entries.size === 0 ? [] : [isAsRecorded, wasMoved, wasOverlaid]) {
     for (const node of nodes.filter((node) => !found.has(node))) {
       const entry = [...entries].find((one) => fits(one, node));
       const [id = "", label = ""] = [attribute(entry, "id"), attribute(entry, "label")];
@@ -69,7 +70,7 @@ export function readIdentities(domain: XmlElement): Identities {
   const vm = trimmedText(child(domain, "uuid"));
   const ids = new Set([...found.values()].map(({ id }) => id));
   for (const node of nodes.filter((node) => !found.has(node))) {
-    let id = foundDiskId(vm, epoch, keyOf(node), parseDiskAlias(aliasOf(node)).man);
+    let id = foundDiskId(vm, epoch, firstKeyOf(node), parseDiskAlias(aliasOf(node)).man);
     while (ids.has(id)) id = foundId(id); // other tools can attach a file twice
     ids.add(id);
     found.set(node, { id });
@@ -157,6 +158,17 @@ function isAsRecorded(entry: XmlElement, node: XmlElement): boolean {
 /** An earlier version has moved or restored the disk. */
 function wasMoved(entry: XmlElement, node: XmlElement): boolean {
   return isInItsPlace(entry, node) && attribute(entry, "stem") === digest(stemOf(keyOf(node)));
+}
+
+/** Another tool has put an overlay on the disk. */
+function wasOverlaid(entry: XmlElement, node: XmlElement): boolean {
+  return foreignBases(node).some((base) => attribute(entry, "key") === digest(base));
+}
+
+/** Its key before any external snapshot, which keeps the stem. A base that several VMs share has another. */
+function firstKeyOf(node: XmlElement): string {
+  const key = keyOf(node);
+  return isDrive(node) ? key : foreignBases(node).findLast((base) => stemOf(base) === stemOf(key)) ?? key;
 }
 
 /** Another bus changes the alias, and another order the letter. */

@@ -3,6 +3,7 @@ import { diskRef, type DriverKind } from "../model/storage/disk_ref.ts";
 import { VirtxError } from "../model/error.ts";
 import { mention, type MessageLike, msg, safe } from "../model/message.ts";
 import { isOwn, OWN_DIRECTORY } from "../model/paths.ts";
+import { IF_OVERLAY } from "../model/storage/libvirt_snapshots.ts";
 
 /** The format in which QEMU reads an image. The extension decides, never the content (on-disk-format.md). */
 export type ImageFormat = "qcow2" | "raw";
@@ -45,7 +46,7 @@ export function locateDisk(path: string): DiskLocation {
   if (isOwn(path)) throw refusal(msg`directories called ${safe(OWN_DIRECTORY)} are kept for virtxd itself`);
   const extension = /[^/]\.([a-z0-9]+)$/.exec(name)?.[1] ?? "";
   const format = FORMATS[extension];
-  if (format === undefined) throw refusal(msg`its extension is not qcow2, raw or iso`);
+  if (format === undefined) throw refusal(msg`its extension is not qcow2, raw or iso; ${safe(IF_OVERLAY)}`);
   return { kind: "file", name, directory: splitName(name).directory, format, extension };
 }
 

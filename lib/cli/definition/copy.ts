@@ -15,7 +15,8 @@ import {
   provisioningAt,
   vmDirectory,
 } from "../../model/definition/new_paths.ts";
-import { msg } from "../../model/message.ts";
+import { msg, safe } from "../../model/message.ts";
+import { IF_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
 
 /**
  * Derives the definition of a new VM from that of another one. Disks that virtxd manages become new, empty
@@ -72,7 +73,8 @@ export function cloneDefinition(
     const path = supports(disk.path, "copy") ? newPath(disk, name, taken, pool ?? beside) : undefined;
     if (path === undefined) {
       const problem = hostFileProblem(disk.path) ?? "is not an image file that can be read";
-      const why = msg`disk ${disk.path} ${problem}; skip it with --remove-disk`;
+      const remedy = supports(disk.path, "copy") ? `${IF_OVERLAY}, or skip it` : "skip it";
+      const why = msg`disk ${disk.path} ${problem}; ${safe(remedy)} with --remove-disk`;
       throw new VirtxError("invalid", msg`Cannot clone VM "${def.name}" as "${name}": ${why}`);
     }
     taken.add(path);

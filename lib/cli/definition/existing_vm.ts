@@ -87,9 +87,11 @@ export class ExistingVm {
       ...this.#unlessMentioned({ label: disk.label }),
       ...given.path === undefined && { device: disk.device },
     };
+    // The host cannot measure another tool's overlay on the former file, and would refuse a size.
+    const size = isFormer && disk.size === 0 ? 0 : given.size || disk.size;
     return {
       ...draft,
-      given: { ...kept, ...given, path, man, prov, size: given.size || disk.size },
+      given: { ...kept, ...given, path, man, prov, size },
     };
   }
 

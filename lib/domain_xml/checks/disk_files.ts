@@ -7,9 +7,10 @@ import { ownNetworkPath } from "../network_volumes.ts";
 import { parseAllDisks } from "../parse.ts";
 import { isImageFile } from "../../model/storage/image.ts";
 import { attribute, child, descend, element, printXml } from "../xml/element.ts";
-import { fileIn, layerElements, rootElement } from "../devices/layers.ts";
+import { fileIn, foreignBases, layerElements, rootElement } from "../devices/layers.ts";
 import { sourcePath } from "../parse_devices.ts";
 import { isVolume } from "../../model/storage/volume.ts";
+import { MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
 
 /**
  * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
@@ -19,6 +20,10 @@ export function plainImageProblem(xml: string, path: string): string | undefined
   const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
   if (disk === undefined) return "is not a disk of the VM";
   if (isEncrypted(xml, path)) return "is encrypted";
+  const [overlaid] = isHostFile(path) ? [] : foreignBases(disk);
+  if (overlaid !== undefined) {
+    return `is an overlay that another tool has put on ${overlaid}; ${MERGE_OVERLAY}`;
+  }
   const own = rootElement(disk);
   const format = attribute(child(own, "driver") ?? child(own, "format"), "type") ?? "raw";
   if (
@@ -56,6 +61,13 @@ export function declaredChain(xml: string, path: string): readonly { file: strin
     if (child(at, "source")) chain.push({ file: fileIn(at), format });
   }
   return chain;
+}
+
+/** See {@link foreignBases}. */
+export function foreignBasesOf(xml: string, path: string): readonly string[] {
+  if (!/<backingStore\s/.test(xml)) return [];
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
+  return disk === undefined ? [] : foreignBases(disk);
 }
 
 /** Undefined unless the disk is a volume of a libvirt pool. */

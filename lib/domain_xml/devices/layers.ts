@@ -2,6 +2,7 @@
 /** The layers of snapshots in a `<disk>` (libvirt's formatdomain, `<backingStore>`). */
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import { attribute, child, children, type XmlElement } from "../xml/element.ts";
+import { isImageFile } from "../../model/storage/image.ts";
 
 /** The element of each layer, the top first. The last one has the disk's own file. */
 export function layerElements(disk: XmlElement): readonly XmlElement[] {
@@ -14,6 +15,18 @@ export function layerElements(disk: XmlElement): readonly XmlElement[] {
 /** The element with the disk's own file: the `<disk>` itself, unless it has snapshots. */
 export function rootElement(disk: XmlElement): XmlElement {
   return layerElements(disk).at(-1) ?? disk;
+}
+
+/**
+ * The files below a disk's own file, the nearest first, without the image of a linked clone. Only other tools
+ * give it any, mostly by an external snapshot.
+ */
+export function foreignBases(disk: XmlElement): readonly string[] {
+  const files: string[] = [];
+  for (let at = child(rootElement(disk), "backingStore"); fileIn(at) !== ""; at = child(at, "backingStore")) {
+    files.push(fileIn(at));
+  }
+  return files.filter((file) => !isImageFile(file));
 }
 
 /** The file of a `<disk>` or a `<backingStore>`. Empty if it has none. */

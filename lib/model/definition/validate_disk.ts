@@ -13,6 +13,7 @@ import { isSnapshotFile } from "../storage/snapshot.ts";
 import { type Disk, isCopy, ownsStorage } from "../vm.ts";
 import { isValidVolume, isVolume, VOLUME_RULE } from "../storage/volume.ts";
 import { msg, safe } from "../message.ts";
+import { IF_OVERLAY } from "../storage/libvirt_snapshots.ts";
 
 /** Checks one disk. `at` is its path in the definition, such as `disks[2]`. */
 export function validateDisk(issues: Issues, at: string, disk: Disk): void {
@@ -91,8 +92,11 @@ function validateCopy(issues: Issues, at: string, disk: Disk): void {
     source !== undefined &&
     issues.report(field, pathProblem(isMovedIn ? source.replace(/^\/?/, "/") : source))
   ) {
-    const isImage = isBelow(source, IMAGES_ROOT) && (/\.(qcow2|raw)$/.test(source) || !!inOva(source));
-    issues.check(isImage || isMovedIn, field, `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`);
+    // A restore only replaces its source.
+    const isReadable = disk.backup !== undefined || /\.(qcow2|raw)$/.test(source) || !!inOva(source);
+    const rule = `must be a .qcow2 or .raw file below ${IMAGES_ROOT}`;
+    const isInPool = isBelow(source, IMAGES_ROOT);
+    issues.check(isInPool && isReadable || isMovedIn, field, isInPool ? `${rule}; ${IF_OVERLAY}` : rule);
   }
   issues.check(
     ownsStorage(disk) && prov !== DiskProvisioning.none && supports(path, "copy"),

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for new disks that are copies of other disks. */
-import { declaredChain, plainImageProblem, poolVolume } from "../../domain_xml/checks/disk_files.ts";
+import {
+  declaredChain,
+  foreignBasesOf,
+  plainImageProblem,
+  poolVolume,
+} from "../../domain_xml/checks/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef, isHostFile } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -37,8 +42,10 @@ export function sourceObstacles(
     }
     return xml === undefined ? msg`needs clone_of` : plainImageProblem(xml, source);
   };
-  return namedDisks(def).flatMap(([field, { source }]) => {
-    const problem = source === undefined ? undefined : problemOf(source);
+  return namedDisks(def).flatMap(([field, { source, backup }]) => {
+    if (source === undefined) return [];
+    const replacesOverlay = backup !== undefined && foreignBasesOf(xml ?? "", source).length > 0;
+    const problem = replacesOverlay ? undefined : problemOf(source);
     if (problem === undefined) return [];
     return [{
       code: "invalid",

@@ -30,6 +30,8 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
+import { foreignBasesOf } from "../../domain_xml/checks/disk_files.ts";
+import { MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
 
 /** Dependencies of {@link identifyDisks}. */
 export interface DiskIdentityOptions {
@@ -147,11 +149,22 @@ class Identification {
 
   async #identified(disk: Disk, field: string): Promise<RecordedDisk> {
     if (!isWritten(disk) || !this.#isNew(disk)) return disk;
+    this.#refuseOwnBase(disk, field);
     const replaced = this.#old.find(({ path }) => path === disk.source);
     if (replaced) return this.#replacing(disk, replaced);
     if (disk.backup) return await this.#restored(disk);
     const owner = isProvisioned(disk) ? undefined : await this.#o.lastOwners?.here(disk.path);
     return owner ? this.#attached(disk, owner, field) : disk;
+  }
+
+  /** The file lacks all writes since its overlay was made, and a write to it would corrupt that overlay. */
+  #refuseOwnBase({ path }: Disk, field: string): void {
+    const xml = this.#request.present?.xml ?? "";
+    const overlay = this.#old.find((disk) => foreignBasesOf(xml, disk.path).includes(path));
+    if (overlay === undefined) return;
+    const why = msg`"${mention.path(path)}" is the backing file of its disk "${mention.path(overlay.path)}",
+      which has the newer data; ${safe(MERGE_OVERLAY)}`;
+    this.#obstacles.push({ code: "conflict", ...fieldIssue(`${field}.path`, why) });
   }
 
   /** A disk that is moved, or restored in place. A request can only ask for a copy as a managed disk. */

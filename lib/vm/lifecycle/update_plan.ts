@@ -186,6 +186,7 @@ export async function planUpdate(
   const context = await platform.context(def.firmware);
   const editXml = goesBack ? editWithEarlierDisks : editDomainXml;
   const obstacles = [
+    ...identified.obstacles,
     ...withoutReturningDisks(checked.obstacles, def, source),
     ...hasGuest ? onlyWhileOff(old, vmdef) : [],
   ];
@@ -222,7 +223,13 @@ export async function planUpdate(
   const unwipedLuns = deletestorage
     ? unwiped(allDisks(old).filter(({ path }) => !paths.has(path)))
     : undefined;
+  const strandsSnapshots = source.replacesDisks && (await o.hypervisor.kept(uuid)).snapshots;
   const diskWarnings = warningsAbout("vmdef.disks", [
+    ...strandsSnapshots
+      ? [
+        msg`libvirt's own snapshots stay with the replaced files; forget them with virsh snapshot-delete --metadata`,
+      ]
+      : [],
     ...snapshots.notes.map(safe),
     ...kept,
     unwipedLuns && safe(unwipedLuns),
@@ -353,7 +360,9 @@ async function chooseEdit(
     throw new VirtxError("wrong_state", msg`Cannot ${what}: ${why}`);
   }
   await requireStreamsKept(o.storage, { xml: domain.xml, def, hasGuest }, what);
-  const kept = hasCopies ? await hypervisor.kept(domain.uuid) : undefined;
+  // A restore copies nothing of the present disks, and must work whatever other tools have done to them.
+  const copiesDisks = allDisks(def).some(({ source, backup }) => source && !backup);
+  const kept = copiesDisks ? await hypervisor.kept(domain.uuid) : undefined;
   if (kept?.snapshots || kept?.checkpoints) {
     const why =
       msg`libvirt has snapshots or checkpoints of it, which a copy would lack; delete them first (virsh)`;
