@@ -19,6 +19,7 @@ import { vcpus, type Vmdef } from "../../model/vm.ts";
 import { vlanProblem } from "./vlan_support.ts";
 import { hardwareNeedsInXml } from "../../domain_xml/checks/hardware_needs.ts";
 import { lackMessage } from "../../model/definition/host_offer.ts";
+import { lacksEnrolledKeys } from "../../storage/uefi/templates.ts";
 
 /** Dependencies of {@link StartCheck}. */
 export interface StartCheckOptions {
@@ -68,7 +69,8 @@ export class StartCheck {
     const exists = (name: string): boolean => monitor.hasInterface(name);
     const hardware = await this.hardware(xml);
     if (limits.hasHooks) return hardware;
-    return [...hardware, ...memoryFailures(xml, limits), ...await this.networks(def, exists)];
+    const keys = def.secure_boot && hardware.length === 0 ? await missingKeys(xml) : [];
+    return [...hardware, ...keys, ...memoryFailures(xml, limits), ...await this.networks(def, exists)];
   }
 
   /** The virtual hardware that this host does not offer. A guest may have it from an earlier QEMU. */
@@ -145,6 +147,14 @@ export class StartCheck {
       return [fieldIssue(`vmdef.nets[${index}].name`, msg`${missing} on this host`)];
     });
   }
+}
+
+/** libvirt's capabilities only tell whether some firmware has Secure Boot, not whether it has keys. */
+async function missingKeys(xml: string): Promise<readonly FieldIssue[]> {
+  const { arch, parts } = hardwareNeedsInXml(xml);
+  if (!parts.includes("firmware:secure") || !await lacksEnrolledKeys(arch)) return [];
+  const lack = msg`this host has no UEFI firmware with Microsoft's keys`;
+  return [fieldIssue("vmdef.secure_boot", msg`${lack}; install it, or turn Secure Boot off`)];
 }
 
 function memoryFailures(xml: string, limits: StartLimits): readonly FieldIssue[] {

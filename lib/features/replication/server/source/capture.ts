@@ -231,9 +231,7 @@ class Capturing {
   async ofStopped(): Promise<Capture> {
     const { hypervisor, storage, vms, work } = this.#site;
     const { vm, disks, bases, knownStamp, isSuspended } = this.#request;
-    if (!isSuspended && (await hypervisor.kept(vm)).managedSave) {
-      throw new VirtxError("conflict", "it has a managed save image, so its disks are not complete");
-    }
+    if (!isSuspended) await requireNoManagedSave(this.#site, vm);
     const instant = await this.#instant(performance.now());
     if (knownStamp === instant.epoch) {
       return { changes: [], bases, instant: { ...instant, stamp: knownStamp } };
@@ -467,4 +465,13 @@ async function* markedPieces(image: OpenImage, recorded: RecordedChanges): Async
       }
     }
   }
+}
+
+/** @throws VirtxError conflict */
+export async function requireNoManagedSave(
+  { hypervisor }: Pick<Site, "hypervisor">,
+  vm: string,
+): Promise<void> {
+  if (!(await hypervisor.kept(vm)).managedSave) return;
+  throw new VirtxError("conflict", "it has a managed save image, so its disks are not complete");
 }

@@ -29,6 +29,7 @@ import { checkSuspension, openSavedMemory } from "./suspension.ts";
 import { Transfer } from "./transfer.ts";
 import { reportOf } from "./report.ts";
 import { boundedLosses } from "../../schema/losses.ts";
+import { requireNoManagedSave } from "./capture.ts";
 
 type Options = z.DataOf<typeof SwitchoverOptions>;
 
@@ -305,12 +306,12 @@ export class Handovers {
   /** Returns the guest that is to be suspended. A VM that is off moves as it is. */
   async #checkModes({ vm }: Replication, options: Options): Promise<RuntimeFacts | undefined> {
     const { suspend, force, force_after } = options;
-    if (!suspend) return undefined;
-    if (force || force_after) {
+    if (suspend && (force || force_after)) {
       throw new VirtxError("invalid", "a guest that is suspended is not stopped by force");
     }
     const hasGuest = !OFF.includes(this.#site.vms.find(vm, VERB).runstate);
-    return hasGuest ? await checkSuspension(this.#site, vm) : undefined;
+    if (!hasGuest) await requireNoManagedSave(this.#site, vm);
+    return suspend && hasGuest ? await checkSuspension(this.#site, vm) : undefined;
   }
 
   async #checkRemote(record: Replication, options: Options): Promise<Checked> {
