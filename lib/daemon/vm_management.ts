@@ -105,7 +105,14 @@ export async function openVms(
   const holders = vmRecords({ tree, fault });
   const detached = lastOwnerRecords(tree);
   const scopes = () => parts.access?.scopes ?? [];
-  const vmOwners = new VmOwners({ records: vmOwnerRecords(tree), inventory, hostUuid, scopes, log });
+  const vmOwners = new VmOwners({
+    records: vmOwnerRecords(tree),
+    inventory,
+    hostUuid,
+    scopes,
+    groupTags: async () => await hooks.networks?.groupTags(),
+    log,
+  });
   const lastOwners = new LastOwners({ records: detached, storage, hostUuid, scopes, vmOwners, clock, log });
   const haRecords = new HaRecords({ tree, seal: seals?.ha, fault });
   const records = hostRecords(tree);

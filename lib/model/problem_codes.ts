@@ -26,7 +26,7 @@ export const PROBLEM_CODES = {
   backup_damaged: [
     "critical",
     "Backup is damaged",
-    msg`Make a new backup, then delete the damaged one; see [virtx backup list]`,
+    msg`Make a new backup, or if the VM is gone, run [virtx backup download --salvage]. Then delete the damaged one; see [virtx backup list]`,
   ],
   backup_failed: ["warning", "Backup failed", msg`Fix the cause; the schedule retries automatically`],
   backup_job_empty: [
@@ -288,6 +288,11 @@ export const PROBLEM_CODES = {
     "info",
     "Network rules had to be repaired",
     msg`Keep other programs, such as nftables.service, from flushing virtxd's rules`,
+  ],
+  nic_disconnected: [
+    "warning",
+    "NIC is disconnected",
+    msg`Create the firewall groups here, then connect it with [virtx vm update VM --net mac=MAC,link=up]`,
   ],
   nic_unfiltered: [
     "warning",

@@ -36,6 +36,8 @@ export interface VmOwner {
   readonly host: string;
   /** Whether it has ever changed hands. */
   readonly isHandedOver: boolean;
+  /** The firewall groups that its NICs named, by their MAC addresses. */
+  readonly firewalls?: Readonly<Record<string, readonly string[]>> | undefined;
 }
 
 /** The VM that last wrote to a disk, as it was then, and the DiskIdentity of that disk. */
@@ -127,7 +129,13 @@ export function vmOwnerRecords(tree: Tree): VmOwnerRecords {
   return new Generations<VmOwner>({
     tree,
     directory: ".virtxd/vm-owners",
-    schema: z.object({ name: z.string(), custom: CustomFields, host: Uuid, isHandedOver: z.boolean() }),
+    schema: z.object({
+      name: z.string(),
+      custom: CustomFields,
+      host: Uuid,
+      isHandedOver: z.boolean(),
+      firewalls: z.record(z.string(), z.array(z.string())).optional(),
+    }),
     called: "the owner of a VM",
   });
 }

@@ -44,13 +44,13 @@ export function undeletion(
   };
 }
 
-/** A lost address, network or group is no reason to refuse: the disks would expire in the trash. */
+/** A lost address or network is no reason to refuse: the disks would expire in the trash. */
 async function networkWarnings(
   { networks }: UndeletionOptions["hooks"],
   { uuid, def }: VmSubject,
 ): Promise<readonly MessageLike[]> {
   try {
-    return (await networks?.obstacles(uuid, def) ?? []).map((obstacle) =>
+    return (await networks?.obstacles(uuid, def, undefined, true) ?? []).map((obstacle) =>
       msg`it cannot start: ${messageAt(obstacle, "message")}; change its NIC with [virtx vm update --net]`
     );
   } catch (error) {

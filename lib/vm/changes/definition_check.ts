@@ -41,6 +41,7 @@ import { keepObstacles } from "./kept_disks.ts";
 import { describeFree } from "../../storage/pool_room.ts";
 import { coded } from "../../model/message_codes.ts";
 import { namesakePoolWarnings } from "./namesake_pools.ts";
+import { restoredFrom } from "../../model/storage/backup.ts";
 
 const UNLOCKED_WARNING = msg`the file locks of its pool miss a host; move the disk with [virtx vm move-disk]`;
 
@@ -138,6 +139,7 @@ export class DefinitionChecker {
     );
     // The disks of a deleted VM or a replica are in the pool already, and only a VM's can be moved off it.
     const isInPool = isRestored || arrivesFrom !== undefined;
+    const isRecovery = isInPool || restoredFrom(def) !== undefined;
     const refused = isInPool ? aliased : [...aliased, ...unlocked];
     const here = new Set(taken.map(({ field }) => field));
     // A wipe comes before the second check, and a refusal should name the VM that has the disk.
@@ -165,7 +167,7 @@ export class DefinitionChecker {
         ...rooms.flatMap(({ obstacles }) => obstacles),
         ...this.#cpuModel(def, old),
         ...isRestored || obstacles.length > 0 ? [] : await keepObstacles(this.#o.storage.paths, def, old),
-        ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old) || [],
+        ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old, isRecovery) || [],
         ...isRestored ? [] : this.#manyVcpus(vm, def, old),
       ],
       misnamed,

@@ -15,8 +15,16 @@ import type { MessageLike } from "../../model/message.ts";
 
 /** What VMs need from managed networks. */
 export interface ManagedNetworks {
-  /** Why a VM cannot get the new or changed NICs of a definition. */
-  obstacles(vm: string, def: Vmdef, old?: Vmdef): Promise<readonly (FieldIssue & { code: ErrorCode })[]>;
+  /**
+   * Why a VM cannot get the new or changed NICs of a definition.
+   * @param isRecovery a missing firewall group then only closes its NIC
+   */
+  obstacles(
+    vm: string,
+    def: Vmdef,
+    old?: Vmdef,
+    isRecovery?: boolean,
+  ): Promise<readonly (FieldIssue & { code: ErrorCode })[]>;
   /** A warning for each static address of cloud-init that its network does not let through. */
   droppedAddresses(def: Vmdef): Promise<readonly string[]>;
   /** Why a network does not work on this host. */
@@ -29,6 +37,8 @@ export interface ManagedNetworks {
   protectionOf(def: Vmdef): Promise<unknown>;
   /** How a VM would have less protection here than by another cluster's {@link protectionOf}. */
   weakenings(protection: unknown, def: Vmdef): Promise<readonly string[]>;
+  /** The tags by which firewall groups select VMs, as NAME=VALUE. */
+  groupTags(): Promise<ReadonlySet<string>>;
   /** The names of the networks that a user may connect VMs to. */
   usableBy(user: User): Promise<readonly string[]>;
   /** The addresses of a VM's NICs. */

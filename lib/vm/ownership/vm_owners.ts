@@ -13,11 +13,13 @@ import { parseSummary } from "../../domain_xml/summary.ts";
 import { teamsOf, withTeamsOf } from "../../model/access/teams.ts";
 import type { Scoped, VmScope } from "../../model/access/vm_scope.ts";
 import { ignoring } from "../../model/error.ts";
-import type { CustomField } from "../../model/vm.ts";
+import type { CustomField, Vmdef } from "../../model/vm.ts";
 import type { Change } from "../../registry/change.ts";
 import type { VmOwner, VmOwnerRecords } from "../../registry/ownership.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
 import { isSameData } from "../../std/json.ts";
+import { showDomain } from "../../domain_xml/show.ts";
+import { networkOf } from "../../model/network.ts";
 
 const READS_AT_ONCE = 16;
 /** A record precedes the entry in the trash, so a new one may seem to be of no use. */
@@ -29,6 +31,8 @@ export interface VmOwnersOptions {
   readonly hostUuid: string;
   /** Those of all teams, tokens and groups. */
   readonly scopes: () => readonly (VmScope | undefined)[];
+  /** The tags by which firewall groups select VMs, as NAME=VALUE. */
+  readonly groupTags?: () => Promise<ReadonlySet<string> | undefined>;
   readonly log: Logger;
 }
 
@@ -65,6 +69,31 @@ export class VmOwners {
   }
 
   /**
+   * An earlier definition of a VM with the firewall groups that the VM had last, by its tags and its NICs.
+   * Where it had none, the earlier ones stay.
+   */
+  async withLastGroups(
+    earlier: Vmdef,
+    owner: Scoped & Pick<VmOwner, "firewalls"> | undefined,
+  ): Promise<Vmdef> {
+    if (owner === undefined) return earlier;
+    const nets = earlier.nets.map((net) => {
+      const firewall = networkOf(net) && owner.firewalls?.[net.mac];
+      return firewall ? { ...net, firewall } : net;
+    });
+    const last = await this.#selectingGroups(owner.custom);
+    if (last.length === 0) return { ...earlier, nets };
+    const former = await this.#selectingGroups(earlier.custom);
+    const custom = [
+      ...earlier.custom.flatMap((tag) =>
+        last.find(({ name }) => name === tag.name) ?? (former.includes(tag) ? [] : tag)
+      ),
+      ...last.filter((tag) => earlier.custom.every(({ name }) => name !== tag.name)),
+    ];
+    return { ...earlier, nets, custom };
+  }
+
+  /**
    * Records the owner after a deletion or a hand-over; other tools may remove the VM later. A failed write is
    * only logged, since a full storage must not prevent a deletion.
    * @param isLate whether recovery found the change, so that a record may be newer
@@ -81,9 +110,22 @@ export class VmOwners {
         this.#selectedBy(parseSummary(oldXml)),
         this.#selectedBy({ name, custom }),
       );
-      if (!isHandedOver && (newXml !== undefined || !await this.#needsRecord(vm, custom))) return;
+      if (!isHandedOver && newXml !== undefined) return;
+      const firewalls = Object.fromEntries(
+        showDomain(vm, newXml ?? oldXml).def.nets.flatMap(({ mac, firewall }) =>
+          firewall?.length ? [[mac, firewall] as const] : []
+        ),
+      );
+      const namesGroups = Object.keys(firewalls).length > 0;
+      if (!isHandedOver && !namesGroups && !await this.#needsRecord(vm, custom)) return;
       await records.update(vm, (now) => {
-        const value = { name, custom, host, isHandedOver: isHandedOver || now?.value?.isHandedOver === true };
+        const value = {
+          name,
+          custom,
+          host,
+          isHandedOver: isHandedOver || now?.value?.isHandedOver === true,
+          ...namesGroups && { firewalls },
+        };
         return Promise.resolve(isLate && now?.value ? undefined : { value });
       });
     } catch (error) {
@@ -119,11 +161,16 @@ export class VmOwners {
     return [teamsOf(custom, scopes).toSorted(), scopes.some((scope) => scope?.name !== undefined) && name];
   }
 
-  /** A cluster without teams pays nothing for them. */
+  async #selectingGroups(custom: readonly CustomField[]): Promise<readonly CustomField[]> {
+    const tags = custom.length > 0 ? await this.#o.groupTags?.() : undefined;
+    return custom.filter(({ name, value }) => tags?.has(`${name}=${value}`));
+  }
+
+  /** A cluster without teams and firewall groups pays nothing for them. */
   async #needsRecord(vm: string, custom: readonly CustomField[]): Promise<boolean> {
     const scopes = this.#o.scopes();
     return scopes.some((scope) => scope !== undefined) || teamsOf(custom, scopes).length > 0 ||
-      await this.#o.records.glance(vm) > 0;
+      await this.#o.records.glance(vm) > 0 || (await this.#selectingGroups(custom)).length > 0;
   }
 
   async #refresh(vms: readonly string[]): Promise<void> {

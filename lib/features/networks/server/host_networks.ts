@@ -207,7 +207,12 @@ export class HostNetworks implements AsyncDisposable {
   }
 
   /** Why a VM cannot get the new or changed managed NICs of a definition. */
-  async obstacles(vm: string, def: Vmdef, old?: Vmdef): Promise<(FieldIssue & { code: ErrorCode })[]> {
+  async obstacles(
+    vm: string,
+    def: Vmdef,
+    old?: Vmdef,
+    isRecovery = false,
+  ): Promise<(FieldIssue & { code: ErrorCode })[]> {
     const nicsOf = (def?: Vmdef) => def?.nets.map((_, at) => managedNic(def, at)) ?? [];
     const nics = nicsOf(def), had = nicsOf(old), obstacles = [];
     await this.#readFor({ nics: nics.flatMap((nic) => nic ?? []), custom: def.custom });
@@ -215,6 +220,7 @@ export class HostNetworks implements AsyncDisposable {
       if (!nic || had.some((one) => isSameData(one, nic))) continue;
       const check = async (): Promise<void> => {
         const network = this.#require(nic), { ip } = nic;
+        if (!isRecovery) this.#requireGroups(nic);
         if (ip && def.nets[at]?.ip) fixedIndex(network, ip);
         const before = had.find((one) => one?.mac === nic.mac && one.network === nic.network);
         await this.claims.check(network, vm, nic, nics.slice(0, at), before);
@@ -335,7 +341,8 @@ export class HostNetworks implements AsyncDisposable {
     );
   }
 
-  #require({ network: name, firewall }: ManagedNic): Network {
+  /** A group that is missing prevents nothing here: the agent closes the NIC until it exists. */
+  #require({ network: name }: ManagedNic): Network {
     const network = this.#o.networks.cached.get(name);
     if (!network) {
       throw new VirtxError(
@@ -352,10 +359,13 @@ export class HostNetworks implements AsyncDisposable {
         msg`a firewall group cannot be read: ${gap}; see [virtx problem list]`,
       );
     }
+    return network;
+  }
+
+  #requireGroups({ firewall }: ManagedNic): void {
     for (const group of firewall.length > 0 ? new Set(firewall).difference(this.#o.firewalls.cached) : []) {
       throw new VirtxError("invalid", msg`there is no firewall group "${group}"; see [virtx firewall list]`);
     }
-    return network;
   }
 
   #isPlugged({ network, mac }: Pick<ManagedNic, "network" | "mac">): boolean {

@@ -57,8 +57,13 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
   }
 
   /** See {@link HostNetworks.obstacles}. */
-  async obstacles(vm: string, def: Vmdef, old?: Vmdef): ReturnType<HostNetworks["obstacles"]> {
-    return def.nets.some(networkOf) ? await (await this.host()).obstacles(vm, def, old) : [];
+  async obstacles(
+    vm: string,
+    def: Vmdef,
+    old?: Vmdef,
+    isRecovery?: boolean,
+  ): ReturnType<HostNetworks["obstacles"]> {
+    return def.nets.some(networkOf) ? await (await this.host()).obstacles(vm, def, old, isRecovery) : [];
   }
 
   async droppedAddresses(def: Vmdef): Promise<readonly string[]> {
@@ -139,6 +144,11 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
   async protectionOf(def: Vmdef): Promise<unknown> {
     if (!def.nets.some(networkOf)) return undefined;
     return (await import("./protection.ts")).protectionOf(def, await this.#objectsFor(def));
+  }
+
+  async groupTags(): Promise<ReadonlySet<string>> {
+    const groups = await this.o.firewalls.all(() => undefined);
+    return new Set(groups.values().flatMap(({ tags }) => tags));
   }
 
   async weakenings(protection: unknown, def: Vmdef): Promise<readonly string[]> {

@@ -233,6 +233,7 @@ export const REPLICA_COMMANDS: readonly Command[] = [
       NET,
       { name: "start", summary: "With --from: also start the VMs that were stopped" },
       { name: "no-start", summary: "Leave the VMs off" },
+      { name: "allow-weaker-firewall", summary: "Leave NICs connected that would allow more traffic here" },
       YES_FLAG,
       ...WAIT_FLAGS,
     ],

@@ -184,6 +184,7 @@ export async function promote(context: Context, input: Input): Promise<ExitCode>
     start: !input.flag("no-start"),
     fence: input.flag("fence"),
     confirm: input.flag("confirm-down"),
+    allow_weaker_firewall: input.flag("allow-weaker-firewall") || undefined,
   };
   const points = new Map(vms.map((vm) => [vm, pointOf(vm, input)]));
   for (const vm of context.options.quiet ? [] : vms) {

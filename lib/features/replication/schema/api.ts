@@ -186,6 +186,7 @@ export const PromoteOptions = z.strictObject({
     .optional(),
   networks: SettingsSchema.shape.networks.optional(),
   start: flag("Whether to start it. Default: true").optional(),
+  allow_weaker_firewall: flag("Leave NICs connected whose firewall is weaker than at the source").optional(),
   keep_stopped: flag("Do not start a VM that was stopped at its source").optional(),
   fence: flag("If the source does not answer, power its hosts off by their fence devices").optional(),
   confirm: flag("If the source does not answer, you vouch that the VM does not run there").optional(),

@@ -130,6 +130,8 @@ const ReplicationSchema = z.object({
   origin: Uuid.optional(),
   /** For a VM that has arrived from the remote: see omittedDevices. */
   omitted: z.array(z.string()).optional(),
+  /** The MAC addresses of the NICs that a promotion has disconnected, because of a weaker firewall. */
+  linksDown: z.array(z.string()).optional(),
   /** For the role `yielded`. A switchover adds its last point, and the state of the disks at that point. */
   promise: z.object({
     id: Uuid,
@@ -151,6 +153,7 @@ const ReplicationSchema = z.object({
     /** By the keys of the disks. */
     paths: z.record(z.string(), z.string()),
     isSwitchover: z.boolean(),
+    linksDown: z.array(z.string()).optional(),
     starts: z.boolean(),
     hasMemory: z.boolean().optional(),
     isFinal: z.boolean().optional(),

@@ -15,6 +15,7 @@ import type { Sending } from "./source/senders.ts";
 import type { Summary } from "./target/replicas.ts";
 import { messageAt, type MessageLike, msg, safe, withFields } from "../../../model/message.ts";
 import { sourceFacts } from "../model/source_state.ts";
+import { showDomain } from "../../../domain_xml/show.ts";
 
 /** A replication that this host looks after. */
 export interface Status extends Progress {
@@ -131,6 +132,14 @@ export function faultsOf(
       const why = error ? msg`: ${messageAt(status, "error")}` : wait;
       report("replica_late", msg`the replica of "${name}" ${safe(age)}${why}`);
     }
+    const disconnected = role === "source" ? stillDown(status.record, monitor.domain(vm)?.xml) : [];
+    if (disconnected.length > 0) {
+      const why = "its firewall is weaker here than at the source of its replica";
+      report(
+        "nic_disconnected",
+        `the promotion of "${name}" has disconnected NIC ${listed(disconnected)}: ${why}`,
+      );
+    }
     if (role === "source" && difference) report("replica_differs", `the replica of "${name}" ${difference}`);
     if (role === "source" && isOverdue && monitor.domain(vm) !== undefined) {
       report("replica_unverified", `the verification of the replica of "${name}" is overdue`);
@@ -149,4 +158,11 @@ export function faultsOf(
     faults.set("hosts", { code: "replication_unguarded", subject: "cluster", reason });
   }
   return faults;
+}
+
+/** Those of the NICs that a promotion has disconnected which nobody has connected since. */
+function stillDown({ vm, linksDown = [] }: Replication, xml: string | undefined): readonly string[] {
+  if (linksDown.length === 0 || xml === undefined) return [];
+  const { nets } = showDomain(vm, xml).def;
+  return linksDown.filter((mac) => nets.some((net) => net.mac === mac && net.link === "down"));
 }

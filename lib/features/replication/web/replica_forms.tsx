@@ -254,11 +254,12 @@ export function promote(replica: Replica): void {
     title: `Promote the replica of ${name}`,
     action: "Promote",
     confirmWith: name,
-    initial: { point: "", proof: "", start: true, name: "", networks: "" },
+    initial: { point: "", proof: "", start: true, weaker: false, name: "", networks: "" },
     fields: () => [
       { key: "point", label: "Point in time", options: pointOptions(replica) },
       PROOF,
       { key: "start", label: "Start the VM" },
+      { key: "weaker", label: "Leave NICs connected whose firewall is weaker here", isAdvanced: true },
       { key: "name", label: "Name", placeholder: name, isAdvanced: true },
       NETWORKS,
     ],
@@ -272,6 +273,7 @@ export function promote(replica: Replica): void {
         start,
         fence: proof === "fence",
         confirm: proof === "confirm",
+        allow_weaker_firewall: values.weaker || undefined,
       };
       const own = flags({
         point,
@@ -280,6 +282,7 @@ export function promote(replica: Replica): void {
         "no-start": !start,
         fence: body.fence,
         "confirm-down": body.confirm,
+        "allow-weaker-firewall": values.weaker,
         yes: true,
       });
       return {

@@ -150,6 +150,8 @@ Deno.test("a switchover and back changes nothing, and opens no firewall unasked"
     }
     await sites.hosts.killDaemon(1);
     assert.match(await b.must("virtx replica promote db --confirm-down --no-start --yes"), /is weaker/);
+    assert.match(await exported(2, "db"), /link: down/);
+    await b.shows("virtx problem list -o json", /nic_disconnected/);
   });
 });
 

@@ -377,6 +377,21 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     assert.doesNotMatch(await virtx("firewall list") + await virtx("network forward list"), /one|two|shop/);
   });
 
+  await step("a restored VM keeps its last groups, and starts closed if one is gone", async () => {
+    await virtx("firewall create late --in tcp:25 --tag role=late");
+    await virtx("firewall create named --in tcp:26");
+    await virtx(`${CREATE} back --net lan,name=main`);
+    await virtx("vm backup back");
+    await virtx("vm update back --tag role=late --net name=main,firewall=named");
+    await virtx("vm delete back --storage --now --yes");
+    await virtx("firewall delete named");
+    await virtx("backup restore back --start");
+    assert.match(await virtx("vm export back"), /firewall:[^]*named[^]*late/);
+    await shows(() => virtx("problem list -o json"), /closed until firewall group named exists/);
+    await virtx("vm kill back --yes");
+    await virtx("vm delete back --storage --now --yes");
+  });
+
   await step("deleting the last network leaves nothing on the host", async () => {
     await virtx("vm kill web copy --yes");
     await virtx("vm delete web db copy --yes");

@@ -26,9 +26,10 @@ import type { ReplicaStore } from "./store.ts";
 import { NAME_ADVICE } from "../../../../vm/ownership/name_claims.ts";
 import { joined, type Message, messageAt, type MessageLike, msg } from "../../../../model/message.ts";
 import { hasCode } from "../../../../model/message_codes.ts";
+import { networkOf } from "../../../../model/network.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
-type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover">;
+type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover" | "linksDown">;
 
 export interface PromotionPlan extends Choices {
   /** The VM as it would be defined here. */
@@ -59,6 +60,7 @@ export async function planPromotion(
   point: Point,
   given: { readonly [Key in "name" | "networks" | "isSwitchover"]?: Choices[Key] | undefined } & {
     readonly latestXml?: string | undefined;
+    readonly allow_weaker_firewall?: boolean | undefined;
   },
 ): Promise<PromotionPlan> {
   const saved = await store.definition(point);
@@ -96,6 +98,9 @@ export async function planPromotion(
   const hindrances = verdict.warnings.map((warning) => messageAt(warning, "message")).filter((warning) =>
     hasCode(warning, "cannot_start")
   );
+  // Only a recovery goes on without a NIC's group.
+  const [groupless] = isSwitchover ? await site.hooks.networks?.obstacles(vm, vmdef) ?? [] : [];
+  if (groupless) throw new VirtxError("conflict", messageAt(groupless, "message"));
   const losses = await firewallLosses(
     site,
     vm,
@@ -103,7 +108,30 @@ export async function planPromotion(
     given.latestXml ? settings.networks : networks,
     departure,
   );
-  return { ...choices, def, xml, losses, hindrances, warnings: [...new Set([...warnings, ...messages])] };
+  const linksDown = isSwitchover || given.allow_weaker_firewall ? [] : weakenedNics(losses, sent, def);
+  const notes = linksDown.map((mac) =>
+    `NIC ${mac} is disconnected until you give it link=up; --allow-weaker-firewall leaves it connected`
+  );
+  return {
+    ...choices,
+    ...linksDown.length > 0 && { linksDown },
+    def,
+    xml,
+    losses,
+    hindrances,
+    warnings: [...new Set([...notes, ...warnings, ...messages])],
+  };
+}
+
+/** The MAC addresses of the connected NICs that these losses name. If they name none, any may be meant. */
+function weakenedNics(losses: readonly string[], sent: Vmdef, arrived: Vmdef): string[] {
+  if (losses.length === 0) return [];
+  const managed = sent.nets.filter(networkOf).map(({ mac }) => mac);
+  const named = managed.filter((mac) => losses.some((loss) => loss.includes(mac)));
+  const weakened = named.length > 0 ? named : managed;
+  return arrived.nets.filter(({ mac, link }) => link !== "down" && weakened.includes(mac)).map(({ mac }) =>
+    mac
+  );
 }
 
 /** The definition with this cluster's files and networks, and what an import would accept of the rest. */
@@ -112,7 +140,7 @@ export async function localDefinition(
   vm: string,
   saved: string,
   point: Point,
-  { name, networks, paths, isSwitchover }: Choices,
+  { name, networks, paths, isSwitchover, linksDown = [] }: Choices,
   departure?: Departure,
 ): Promise<LocalDefinition> {
   const { platform, shared, hypervisor } = site;
@@ -120,7 +148,8 @@ export async function localDefinition(
   const past = { departure, omitted: readSourceFacts(saved).omitted };
   const files = new Map(point.disks.map(({ key, path }) => [path, mapped(paths, key) ?? ""]));
   const { disks, warnings: ofDisks } = await arrivingDisks(site, { vm, sent, point }, files, past);
-  const { nets, warnings: ofNets } = await arrivingNets(site, vm, sent, networks, past);
+  const { nets: arriving, warnings: ofNets } = await arrivingNets(site, vm, sent, networks, past);
+  const nets = arriving.map((net) => linksDown.includes(net.mac) ? { ...net, link: "down" as const } : net);
   const { def: equipped, notes: ofTrust } = withoutUntrusted({ ...withDisks(sent, disks), nets });
   const def = {
     ...withBootOrder(equipped, arrivingBootOrder(sent, equipped, departure)),

@@ -333,9 +333,19 @@ export class Promotions {
     plan: PromotionPlan,
     { starts, isFinal, load }: Terms,
   ): Promise<readonly string[]> {
-    const { name, networks, paths, isSwitchover } = plan;
+    const { name, networks, paths, isSwitchover, linksDown } = plan;
     const hasMemory = load && true;
-    const promotion = { point: point.id, name, networks, paths, isSwitchover, starts, hasMemory, isFinal };
+    const promotion = {
+      point: point.id,
+      name,
+      networks,
+      paths,
+      isSwitchover,
+      linksDown,
+      starts,
+      hasMemory,
+      isFinal,
+    };
     await this.#replicas.endSession(record.vm);
     if (!await replaceRecord(this.#site, record, { role: "promoting", promotion })) {
       throw new VirtxError("conflict", "its record has changed meanwhile");
@@ -400,6 +410,7 @@ export class Promotions {
         reported: undefined,
         discardedAt: undefined,
         losses: undefined,
+        linksDown: promotion.linksDown,
         name,
         generation: record.generation + 1,
         ...await reversed(this.#site, record, point, { sent: parseDomainXml(saved).def, arrived }),
