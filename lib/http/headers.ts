@@ -21,6 +21,8 @@ export const HEADERS = {
   trashUndo: "x-virtx-trash-undo",
   /** On the answer to a change or its dry run: what VMs gain or lose, as JSON. See effects.ts. */
   effects: "x-virtx-effects",
+  /** On salvaged data of a backup: the ranges that are lost, as JSON. */
+  damaged: "x-virtx-damaged",
   /** On a request of another host: see lib/peers/arrival.ts. */
   arriveBy: "x-virtx-arrive-by",
   /** On the answer to a request with the header above. */

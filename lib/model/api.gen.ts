@@ -16,11 +16,11 @@ export interface AuditCopyList { readonly items: readonly AuditCopy[] }
 export interface AuditEntry { readonly n: number; readonly time: number; readonly request: string; readonly who?: string | undefined; readonly from?: string | undefined; readonly origin?: string | undefined; readonly operation?: string | undefined; readonly target?: string | undefined; readonly tracked?: string | undefined; readonly status?: number | undefined; readonly note?: string | undefined; readonly name?: string | undefined; readonly vm?: string | undefined; readonly action?: string | undefined; readonly warning?: string | undefined; readonly parameters?: Readonly<Record<string, unknown>> | undefined; readonly before?: Readonly<Record<string, unknown>> | undefined; readonly after?: Readonly<Record<string, unknown>> | undefined; readonly previous: string }
 export interface AuditList { readonly host: string; readonly items: readonly AuditEntry[]; readonly flaw?: string | undefined }
 export interface AuthenticatorChange { readonly password: string; readonly passcode: string; readonly seed: string; readonly new_passcode: string }
-export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly charged?: BackupCharged | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly partial?: boolean | undefined; readonly omitted_files?: readonly OmittedFile[] | undefined; readonly flaw: string; readonly doubt?: string | undefined; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined; readonly test?: BackupTest | undefined; readonly protected?: boolean | undefined; readonly description?: string | undefined; readonly pulled?: BackupPulled | undefined }
+export interface Backup { readonly vm: string; readonly name: string; readonly pool: string; readonly taken: number; readonly consistency: Consistency; readonly scheduled: boolean; readonly job?: string | undefined; readonly charged?: BackupCharged | undefined; readonly vmdef: Vmdef; readonly disks: readonly BackupDisk[]; readonly partial?: boolean | undefined; readonly omitted_files?: readonly OmittedFile[] | undefined; readonly flaw: string; readonly doubt?: string | undefined; readonly checksums?: boolean | undefined; readonly verified?: number | undefined; readonly includes?: readonly string[] | undefined; readonly test?: BackupTest | undefined; readonly protected?: boolean | undefined; readonly description?: string | undefined; readonly pulled?: BackupPulled | undefined; readonly origin?: string | undefined }
 export interface BackupAdoption { readonly adopted: number }
 export interface BackupAdoptionOptions { readonly writer?: string | undefined; readonly vm?: string | undefined }
 export interface BackupCharged { readonly host: string }
-export interface BackupDisk { readonly path: string; readonly id?: string | undefined; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string }
+export interface BackupDisk { readonly path: string; readonly id?: string | undefined; readonly bytes: number; readonly physical: number; readonly parent: string; readonly why: string; readonly flaw?: string | undefined }
 export interface BackupFetchOptions { readonly target: string; readonly name: string; readonly pool?: string | undefined; readonly snapshot?: string | undefined; readonly asof?: number | undefined }
 export interface BackupFiles { readonly items: readonly GuestFile[]; readonly filesystems: readonly BackupFilesystem[] }
 export interface BackupFilesystem { readonly device: string; readonly type: string }
@@ -137,7 +137,7 @@ export interface EnrolmentOffer { readonly name: string; readonly seed: string; 
 export interface EnrolmentRequest { readonly invitation: string }
 export type ErrorCode = string;
 export interface Extent { readonly offset: number; readonly length: number }
-export interface Extents { readonly items: readonly Extent[]; readonly next?: number | undefined }
+export interface Extents { readonly items: readonly Extent[]; readonly damaged?: readonly Extent[] | undefined; readonly next?: number | undefined }
 export interface FailedPoolCheck { readonly ts: number; readonly refuses_disks: boolean; readonly hosts: readonly FailedPoolCheckHost[] }
 export interface FailedPoolCheckHost { readonly host: string; readonly name: string; readonly problems: readonly string[] }
 export interface FenceDeviceList { readonly items: readonly FenceDeviceListItem[] }
@@ -411,7 +411,7 @@ export interface ProblemUnmuteOptions { readonly problems: readonly string[] }
 export interface ProblemsMuted { readonly until: number }
 export interface PrometheusTarget { readonly targets: readonly string[]; readonly labels: PrometheusTargetLabels }
 export interface PrometheusTargetLabels { readonly instance: string; readonly arch: string }
-export interface PromoteOptions { readonly point?: string | undefined; readonly name?: string | undefined; readonly networks?: Readonly<Record<string, string>> | undefined; readonly start?: boolean | undefined; readonly keep_stopped?: boolean | undefined; readonly fence?: boolean | undefined; readonly confirm?: boolean | undefined }
+export interface PromoteOptions { readonly point?: string | undefined; readonly name?: string | undefined; readonly networks?: Readonly<Record<string, string>> | undefined; readonly start?: boolean | undefined; readonly allow_weaker_firewall?: boolean | undefined; readonly keep_stopped?: boolean | undefined; readonly fence?: boolean | undefined; readonly confirm?: boolean | undefined }
 export interface Quota { readonly name: string; readonly limits: QuotaLimits; readonly used: QuotaUsage; readonly space?: QuotaSpace | undefined }
 export interface QuotaLimits { readonly vms?: number | undefined; readonly vcpus?: number | undefined; readonly memory?: number | undefined; readonly disk?: number | undefined }
 export interface QuotaSpace { readonly disks: number; readonly snapshots: number; readonly backups?: number | undefined; readonly images: number; readonly unmeasured: readonly string[]; readonly ignoressnapshots?: boolean | undefined }
@@ -463,7 +463,7 @@ export interface ReplicationSelectorOptionsSelector { readonly name?: string | u
 export interface ReplicationSelectorOptionsSelectorCustom { readonly name: string; readonly value: string }
 export interface Rescan { readonly items: readonly RescanItem[] }
 export interface RescanItem { readonly path: string; readonly before: number; readonly size: number }
-export interface RestoreVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly effects?: readonly Effect[] | undefined; readonly steps?: readonly EditStep[] | undefined; readonly disks: readonly RestoredDisk[]; readonly vmdef: Vmdef; readonly plan: string }
+export interface RestoreVerdict { readonly host: string; readonly name: string; readonly fits: boolean; readonly obstacles: readonly DefinitionIssue[]; readonly warnings: readonly DefinitionIssue[]; readonly effects?: readonly Effect[] | undefined; readonly steps?: readonly EditStep[] | undefined; readonly disks: readonly RestoredDisk[]; readonly vmdef: Vmdef; readonly plan: string; readonly losses?: readonly string[] | undefined }
 export interface RestoredDisk { readonly action: "replace" | "add" | "keep" | "omit"; readonly present: string; readonly saved: string; readonly path: string }
 export interface RestoredHardware { readonly machine?: string | undefined; readonly video?: "virtio" | "vga" | "bochs" | "qxl" | "cirrus" | "none" | undefined; readonly cpu_model?: string | undefined; readonly firmware?: Firmware | undefined; readonly secure_boot?: boolean | undefined; readonly tpm?: boolean | undefined }
 export interface RestoredVm { readonly vm: string; readonly files: readonly string[]; readonly warnings: readonly string[]; readonly warnings_fields?: readonly MessageFields[] | undefined }
@@ -864,14 +864,14 @@ export interface Routes {
   "GET /backups/latest": { query?: { vms?: string }; answer: LatestBackups };
   "POST /vms/{uuid}/backups/verify": { uuid: string; query?: { name?: string }; answer: unknown };
   "POST /vms/{uuid}/backups/fold": { uuid: string; query: { name: string }; answer: unknown };
-  "GET /vms/{uuid}/backups/extents": { uuid: string; query: { name: string; disk?: number | string; since?: string; offset?: number | string }; answer: Extents };
+  "GET /vms/{uuid}/backups/extents": { uuid: string; query: { name: string; disk?: number | string; salvage?: boolean; since?: string; offset?: number | string }; answer: Extents };
   "POST /vms/{uuid}/backups/test": { uuid: string; query: { name: string }; body?: BackupTestOptions; answer: unknown };
   "GET /vms/{uuid}/backups/screenshot": { uuid: string; query: { name: string }; answer: unknown };
   "GET /vms/{uuid}/backups/files": { uuid: string; query: { name: string; path: string; filesystem?: string }; answer: BackupFiles };
   "GET /vms/{uuid}/backups/file": { uuid: string; query: { name: string; path: string; filesystem?: string }; answer: unknown };
   "GET /vms/{uuid}/backups/config": { uuid: string; query: { name: string; file: string }; answer: unknown };
   "GET /vms/{uuid}/backups/tpm": { uuid: string; query: { name: string; file: string }; answer: unknown };
-  "GET /vms/{uuid}/backups/data": { uuid: string; query: { name: string; disk?: number | string }; answer: unknown };
+  "GET /vms/{uuid}/backups/data": { uuid: string; query: { name: string; disk?: number | string; salvage?: boolean }; answer: unknown };
   "POST /vms/{uuid}/restore": { uuid: string; body: VmRestoreOptions; answer: unknown };
   "POST /vms/{uuid}/restore?dry_run=true": { uuid: string; body: VmRestoreOptions; answer: RestoreVerdict };
   "POST /vms/{uuid}/backups/restore": { uuid: string; query?: { duplicate_name?: string }; body: BackupRestoreOptions; answer: unknown };

@@ -176,8 +176,8 @@ export class Qcow2Reader {
   }
 
   /** Puts what the file has into the bytes of a disk that begin at `start`. */
-  async readInto(bytes: Uint8Array, start: number): Promise<void> {
-    const readAhead = readingAhead(this.read);
+  async readInto(bytes: Uint8Array, start: number, aheadBytes: number = READ_AHEAD_BYTES): Promise<void> {
+    const readAhead = readingAhead(this.read, aheadBytes);
     for (const { offset, length, at, compressedBytes } of await this.runs(start, start + bytes.length)) {
       const part = bytes.subarray(offset - start, offset - start + length);
       if (at === undefined) {
@@ -207,13 +207,16 @@ export function hasPlainTables(header: Uint8Array): boolean {
   return viewOf(header).getUint32(4) === 3 && !(viewOf(header).getBigUint64(72) & EXTENDED_L2);
 }
 
-function readingAhead(read: ReadRange): (bytes: number, offset: number) => Promise<Uint8Array> {
+function readingAhead(
+  read: ReadRange,
+  aheadBytes: number,
+): (bytes: number, offset: number) => Promise<Uint8Array> {
   let start = 0;
   let data = new Uint8Array();
   return async (bytes, offset) => {
     if (offset < start || offset + bytes > start + data.length) {
       start = offset;
-      data = await read(Math.max(bytes, READ_AHEAD_BYTES), offset);
+      data = await read(Math.max(bytes, aheadBytes), offset);
     }
     return data.subarray(offset - start, offset - start + bytes);
   };

@@ -45,7 +45,7 @@ export interface Backup {
   /** Set if it lacks a disk of the VM or has `omitted_files`. */
   readonly partial?: boolean | undefined;
   readonly omitted_files?: readonly OmittedFile[] | undefined;
-  /** Why it cannot be restored. Empty if no damage is known. */
+  /** Why it cannot be restored whole. Empty if no damage is known. */
   readonly flaw: string;
   /** Why it may hold wrong data, although it can be restored. */
   readonly doubt?: string | undefined;
@@ -63,6 +63,8 @@ export interface Backup {
   readonly description?: string | undefined;
   /** Set in a vault: the source's name, and when it arrived by the vault's clock. */
   readonly pulled?: { readonly source: string; readonly arrived: number } | undefined;
+  /** Set if it was fetched from a target to which another cluster wrote it: that writer. */
+  readonly origin?: string | undefined;
 }
 
 /** What users can change in a backup. An empty description removes it. */
@@ -108,6 +110,8 @@ export interface BackedUpDisk {
   readonly name: string;
   /** Its position in the backup, from 0. */
   readonly disk: number;
+  /** Reads what is left of it, and names the damaged parts instead of failing. */
+  readonly salvage?: boolean | undefined;
 }
 
 /** What the `backup` of a new disk names: `<uuid>/<name>/<position>`. Undefined if it has another form. */

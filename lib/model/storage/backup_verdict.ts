@@ -4,6 +4,7 @@ import { VirtxError } from "../error.ts";
 import { safe } from "../message.ts";
 import { allDisks, isWritten } from "../vm.ts";
 import { type Backup, isSkipped, omittedFilesText } from "./backup.ts";
+import { quoteIfNeeded } from "../../std/quote.ts";
 
 /**
  * What a backup has of a disk, from the best to the worst:
@@ -46,7 +47,7 @@ export type Judgeable = Pick<Backup, "vmdef"> & Partial<Pick<Backup, "flaw" | "d
 };
 
 /**
- * Judges a backup disk by disk. A restore refuses a damaged backup whole, so damage affects all its copies.
+ * Judges a backup disk by disk. Damage counts for all its copies, so that none displaces a good backup.
  */
 export function judgeBackup({ vmdef, disks: copies, flaw, doubt, omitted_files }: Judgeable): Verdict {
   const defined = allDisks(vmdef);
@@ -120,14 +121,37 @@ export function partialText(backup: Backup, backups: readonly Backup[]): string 
   return `partial: it lacks ${[...omitted, ...files].join(" and ")}; ${other}`;
 }
 
-/** @param backups all of its VM @throws VirtxError conflict: it is damaged */
-export function requireIntact(backup: Backup, backups: readonly Backup[], vmName: string): void {
-  const { state, reason } = judgeBackup(backup);
-  if (isRestorable(state)) return;
+/** Why each disk that cannot be restored cannot, by its path. */
+export function diskProblems({ disks, flaw }: Backup): ReadonlyMap<string, string> {
+  const named = disks.filter((disk) => disk.flaw);
+  // A flaw that names no disk concerns them all.
+  const damaged = named.length > 0 || flaw === "" ? named : disks;
+  return new Map(damaged.map((disk) => [disk.path, disk.flaw ?? flaw]));
+}
+
+/**
+ * @param backups all of its VM
+ * @param unneeded the paths of the disks that the request leaves out
+ * @throws VirtxError conflict: a disk that is needed is damaged
+ */
+export function requireIntact(
+  backup: Backup,
+  backups: readonly Backup[],
+  vmName: string,
+  unneeded: readonly string[] = [],
+): void {
+  const problems = diskProblems(backup);
+  const needed = [...problems.keys()].filter((path) => !unneeded.includes(path));
+  if (backup.flaw === "" || problems.size > 0 && needed.length === 0) return;
   const other = latestThat(backups, isRestorable);
-  const hint = other ? `; the latest without known damage is ${other.name}` : "";
+  const clauses = [
+    problems.get(needed[0] ?? "") ?? backup.flaw,
+    other && `the latest without known damage is ${other.name}`,
+    problems.size < backup.disks.length && `a restore can exclude ${needed.map(quoteIfNeeded).join(" and ")}`,
+    problems.size > 0 && "virtx backup download --salvage reads what is left",
+  ];
   throw new VirtxError(
     "conflict",
-    safe(`Cannot use backup ${backup.name} of VM "${vmName}": ${reason}${hint}`),
+    safe(`Cannot use backup ${backup.name} of VM "${vmName}": ${clauses.filter(Boolean).join("; ")}`),
   );
 }

@@ -42,6 +42,17 @@ export function rangesOutside(ranges: readonly Range[], others: readonly Range[]
   return result;
 }
 
+/** Sorts ranges, and joins those that touch. */
+export function joinedRanges(ranges: readonly Range[]): readonly Range[] {
+  const result: { offset: number; length: number }[] = [];
+  for (const { offset, length } of ranges.toSorted((a, b) => a.offset - b.offset)) {
+    const last = result.at(-1);
+    if (last === undefined || offset > last.offset + last.length) result.push({ offset, length });
+    else last.length = Math.max(last.length, offset + length - last.offset);
+  }
+  return result;
+}
+
 /** Cuts a range into parts of at most this length. */
 export function* splitRange({ offset, length }: Range, maxBytes: number): Generator<Range> {
   for (let done = 0; done < length; done += maxBytes) {

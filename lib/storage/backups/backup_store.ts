@@ -44,6 +44,7 @@ export class BackupStore extends BackupCatalog {
   describe: BackupChains["describe"] = (...args) => this.#chains.describe(...args);
   verifiedAt: BackupChains["verifiedAt"] = (...args) => this.#chains.verifiedAt(...args);
   chain: BackupChains["chain"] = (...args) => this.#chains.chain(...args);
+  remains: BackupChains["remains"] = (...args) => this.#chains.remains(...args);
 
   verify: BackupIntegrity["verify"] = (...args) => this.#integrity.verify(...args);
   review: BackupIntegrity["review"] = (...args) => this.#integrity.review(...args);

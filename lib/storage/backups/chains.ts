@@ -17,6 +17,7 @@ import {
   type BackupPlace,
   directoryOf,
   diskFile,
+  FETCHED,
   foldedFile,
   MANIFEST,
   MANIFEST_MAX_BYTES,
@@ -30,6 +31,8 @@ import {
 import { ifDamaged, isConflict, requireUndamaged } from "./damage.ts";
 import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
 import { quoteIfNeeded } from "../../std/quote.ts";
+
+const ORIGIN_MAX_BYTES = 256;
 
 type ReadBackup = (place: BackupPlace) => StoredBackup | undefined | Promise<StoredBackup | undefined>;
 
@@ -73,6 +76,7 @@ export class BackupChains {
       const anomaly = anomalyOf(backup);
       let doubt = anomaly ? anomalyText(anomaly) : pulled?.doubt;
       const chains = new Map<string, readonly BackupFile[]>();
+      const problems = new Map<string, string>();
       for (const { path } of disks) {
         try {
           const chain = await this.chain(backup, path, readOnce, lengths);
@@ -82,6 +86,7 @@ export class BackupChains {
         } catch (error) {
           if (!isConflict(error)) throw error;
           flaw = error.message;
+          problems.set(path, flaw);
         }
       }
       if (flaw !== "" && !await this.#isListed(backup)) return [];
@@ -90,12 +95,15 @@ export class BackupChains {
           (await latestOnce(backup))?.manifest.vmdef,
       ) ?? normaliseVmdef({ name: vm });
       const verified = await this.verifiedAt(backup);
-      const shown = shownDisks(backup, chains);
+      const shown = shownDisks(backup, chains).map((disk) =>
+        problems.has(disk.path) ? { ...disk, flaw: problems.get(disk.path) } : disk
+      );
       const tested = await this.#readMarker(backup, TESTED, MANIFEST_MAX_BYTES);
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
       const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
       const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
       const note = new TextDecoder().decode(await this.#readMarker(backup, NOTE, 4 * BACKUP_NOTE_MAX));
+      const origin = new TextDecoder().decode(await this.#readMarker(backup, FETCHED, ORIGIN_MAX_BYTES));
       const { omittedFiles } = backup.manifest;
       const lacksDisks = vmdef !== undefined && judgeBackup({ vmdef: def, disks }).omitted.length > 0;
       return [{
@@ -110,6 +118,7 @@ export class BackupChains {
         ...state,
         ...charged && { charged },
         ...pulled && { pulled: { source: pulled.sourceName, arrived: pulled.arrived } },
+        ...origin && { origin },
         ...backup.files?.includes(PROTECTED) && { protected: true },
         ...note && { description: note },
         ...(lacksDisks || omittedFiles) && { partial: true },
@@ -170,15 +179,22 @@ export class BackupChains {
     }
   }
 
+  /** {@link chain}, also with files that are damaged or cut short. */
+  async remains(backup: StoredBackup, path: string): Promise<readonly BackupFile[]> {
+    const read: ReadBackup = (place) => this.#o.catalog.read(place);
+    return await this.#follow(backup, path, read, new Map(), { acceptsDamage: true });
+  }
+
   async #follow(
     backup: StoredBackup,
     path: string,
     read: ReadBackup,
     lengths: Map<string, Promise<number | undefined>>,
+    { acceptsDamage = false } = {},
   ): Promise<readonly BackupFile[]> {
     const chain: BackupFile[] = [];
     let doubt: string | undefined;
-    for (const name of [MANIFEST, ...STATE_FILES]) requireUndamaged(backup, name);
+    for (const name of [MANIFEST, ...acceptsDamage ? [] : STATE_FILES]) requireUndamaged(backup, name);
     for (let at = backup; chain.length < FOLDED_CHAIN_MAX;) {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
       const disk = at.manifest.disks[index];
@@ -192,10 +208,10 @@ export class BackupChains {
         );
       }
       const length = await lengths.get(file);
-      if (disk === undefined || length !== disk.length) {
+      if (disk === undefined || length !== disk.length && !acceptsDamage) {
         throw new VirtxError("conflict", msg`a file of backup ${at.name} is missing or damaged`);
       }
-      requireUndamaged(at, name);
+      if (!acceptsDamage) requireUndamaged(at, name);
       if (at.files?.includes(diskFile(index) + SUSPECT)) {
         doubt ??= `the increments of ${quoteIfNeeded(path)} were found to differ from the disk`;
       }

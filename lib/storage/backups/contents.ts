@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extent } from "../../model/api.gen.ts";
 import { STATE_FILES } from "../../model/storage/backup.ts";
-import { totalBytes } from "../../model/storage/disk_ranges.ts";
+import { joinedRanges, totalBytes } from "../../model/storage/disk_ranges.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { OWN_DIRECTORY } from "../../model/paths.ts";
@@ -188,7 +188,7 @@ export class BackupContents {
         const offset = Math.max(range.offset, newest - SECTOR_BYTES);
         all.push({ offset, length: newest - offset });
       }
-      return joined(all);
+      return joinedRanges(all);
     });
   }
 
@@ -251,15 +251,4 @@ export class BackupContents {
 /** The size of the disk in a file of a backup. */
 function bytesOf({ backup, name }: BackupFile): number | undefined {
   return backup.manifest.disks.find((_, index) => [diskFile(index), foldedFile(index)].includes(name))?.bytes;
-}
-
-/** Sorts extents, and joins those that touch. */
-function joined(extents: readonly Extent[]): readonly Extent[] {
-  const result: { offset: number; length: number }[] = [];
-  for (const { offset, length } of extents.toSorted((a, b) => a.offset - b.offset)) {
-    const last = result.at(-1);
-    if (last === undefined || offset > last.offset + last.length) result.push({ offset, length });
-    else last.length = Math.max(last.length, offset + length - last.offset);
-  }
-  return result;
 }

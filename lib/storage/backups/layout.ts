@@ -12,7 +12,10 @@ export const DAMAGED = ".damaged";
 export const VERIFIED = "verified";
 /** `offsite.<repository ID>` marks a backup that an off-site target has. */
 export const UPLOADED = "offsite.";
-/** Marks a backup that came from a target, so that its `offsite.` marker does not prove who uploaded it. */
+/**
+ * Marks a backup that came from a target, so that its `offsite.` marker does not prove who uploaded it. Its
+ * text names the writer, unless that is this cluster.
+ */
 export const FETCHED = "fetched";
 /** Marks a backup that retention has dropped. It is not listed, and its files stay until they are folded. */
 export const EXPIRED = "expired";

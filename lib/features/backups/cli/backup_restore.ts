@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { backupsOf } from "../client/backup_owners.ts";
-import { chooseIntactBackup, earlierVmText } from "../client/backups.ts";
+import { chooseBackup, earlierVmText } from "../client/backups.ts";
 import { directoryOf } from "../../../client/directory.ts";
 import { HostState } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
@@ -16,9 +16,10 @@ import { confirm } from "../../../cli/changes/prompt.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import { judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import { defaultBackup, requireSafeDefault } from "../model/default_backup.ts";
-import { originalWarning } from "../model/vault.ts";
+import { riskOfTwins } from "../model/restore/risks.ts";
 import { bandwidthIn } from "./backup_flags.ts";
 import { HARDWARE_FLAGS } from "./hardware_flags.ts";
+import { requireIntactChoice } from "../model/restore/plan.ts";
 
 /** `backup restore`. */
 export async function run(context: Context, input: Input): Promise<ExitCode> {
@@ -29,26 +30,26 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const isCopy = input.string("name") !== undefined;
   const needsAllDisks = (isCopy || !exists) && !input.flag("disk") && !input.flag("exclude");
   const wanted = input.argument("backup") ?? lastGoodPull(context, backups, needsAllDisks);
-  const backup = chooseIntactBackup(backups, vm, wanted);
+  const backup = chooseBackup(backups, vm, wanted);
+  const chosen = { disks: input.strings("disk"), exclude: input.strings("exclude") };
+  requireIntactChoice({ backup, backups }, vm.name, chosen);
   if (input.argument("backup") === undefined) {
     requireSafeDefault(backup, backups, vm.name, input.flag("disk"));
   }
-  const source = isCopy ? undefined : backup.pulled?.source;
-  if (source !== undefined && !input.flag("dry-run")) {
-    const question = `This backup was pulled into a vault, and ${
-      originalWarning(source)
-    }. Is the original off?`;
+  const isolated = input.flag("isolated");
+  const risk = riskOfTwins(backup, isCopy ? "copy" : exists ? "in place" : "as itself", { isolated });
+  if (risk !== undefined && !input.flag("dry-run")) {
+    const question = `This backup is from another cluster, and ${risk}. Is the original off?`;
     if (!await confirm(context, sanitize(question), input.flag("yes"))) return ExitCode.refused;
   }
   const pool = input.string("pool");
   const choice = {
-    disks: input.strings("disk"),
-    exclude: input.strings("exclude"),
+    ...chosen,
     pool: pool === undefined ? undefined : await pathOfPool(pool, cluster, "--pool"),
     live: input.flag("live") || undefined,
     bandwidth: bandwidthIn(input),
-    ...input.flag("isolated") && { isolated: true },
-    ...source !== undefined && { original_off: true },
+    ...isolated && { isolated },
+    ...risk !== undefined && { original_off: true },
   };
   const restore = { context, input, cluster, source: { backup, backups }, choice };
   if (isCopy || !exists) {

@@ -94,8 +94,10 @@ export const BACKUP_COMMANDS: readonly Command[] = [
     summary: "Download a backup to this machine",
     description:
       "The new directory gets the definition as vm.yaml and domain.xml, a sparse raw image of each disk, " +
-      "the UEFI variables and, for administrators, the TPM state. Only the parts with data are sent.",
+      "the UEFI variables and, for administrators, the TPM state. Only the parts with data are sent. " +
+      "A damaged file is left out, and the exit code is then 1.",
     arguments: [OF_VM, { name: "directory", summary: "It must not exist", kind: "file" }, LATEST],
+    flags: [{ name: "salvage", summary: "Also read damaged disks, and list the ranges that are lost" }],
     examples: [{ command: "virtx backup download web2 web2-backup", summary: "The latest one" }],
     load: () => import("./backup_download.ts"),
   },

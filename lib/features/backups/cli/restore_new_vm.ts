@@ -5,7 +5,7 @@ import type { RestoreVerdict } from "../../../model/api.gen.ts";
 import { type NewVmChoice, planNewVm } from "../model/restore/new_vm.ts";
 import { printDryDefinition, requestVm, requireNewName } from "../../../cli/changes/creation.ts";
 import { definitionQuery, showVerdict } from "../../../cli/changes/update.ts";
-import type { ExitCode } from "../../../cli/core/exit_code.ts";
+import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
 import { sanitize } from "../../../cli/output/sanitize.ts";
 import { networkIssue, networkName } from "../model/restore/networks.ts";
@@ -14,6 +14,7 @@ import { planOnHost, type Restore, showCopy, shownIn, showNotes, showSteps } fro
 import { Firmware } from "../../../model/enums.ts";
 import { VIDEO_MODELS } from "../../../model/hardware.ts";
 import { given } from "../../../std/given.ts";
+import { confirm } from "../../../cli/changes/prompt.ts";
 
 /** Restores a deleted VM, or a copy. */
 export async function restoreAsNewVm(restore: Restore, directory: Directory): Promise<ExitCode> {
@@ -39,6 +40,10 @@ export async function restoreAsNewVm(restore: Restore, directory: Directory): Pr
     return showVerdict(context, verdict);
   }
   showNotes(context, shown);
+  if (verdict.fits && verdict.losses?.length) {
+    const question = sanitize(`Restore ${verdict.vmdef.name} from the older backup?`);
+    if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
+  }
   const details = () => ({ backup: backup.name, ...shown });
   const request = restoring({ host: verdict.host, plan: verdict.plan });
   const code = await requestVm(

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { Extents } from "../../../model/api.gen.ts";
+import type { Extent, Extents } from "../../../model/api.gen.ts";
 import type { Backup } from "../../../model/storage/backup.ts";
 import {
   isGood,
@@ -13,6 +13,7 @@ import type { BackedUpVm } from "./backup_owners.ts";
 import type { Cluster } from "../../../client/cluster.ts";
 import { requestFor } from "../../../client/routes.ts";
 import { describeOwner, type Owner } from "./owner_names.ts";
+import { HEADERS } from "../../../http/headers.ts";
 
 /** The backup with a name, or the latest one. @throws VirtxError no_such_backup */
 export function chooseBackup(backups: readonly Backup[], vm: BackedUpVm, name: string | undefined): Backup {
@@ -39,7 +40,7 @@ export function earlierVmText(owner: Owner<Backup>, backup?: Backup): string {
     `one:\n  virtx backup restore ${uuid} ${chosen?.name} --name ${copy}`;
 }
 
-/** The same for a restore or download. @throws VirtxError conflict: it is damaged */
+/** The same for a use that needs all of it. @throws VirtxError conflict: it is damaged */
 export function chooseIntactBackup(
   backups: readonly Backup[],
   vm: BackedUpVm,
@@ -50,22 +51,33 @@ export function chooseIntactBackup(
   return backup;
 }
 
-/** The data of a disk in a backup, in order. All that lies between the pieces is zero. */
+/**
+ * The data of a disk in a backup, in order. All that lies between the pieces is zero.
+ * @param onDamage salvages the disk, and gets each range that is lost
+ */
 export async function* backupData(
   cluster: Cluster,
   { vm, name }: Backup,
   disk: number,
+  onDamage?: (range: Extent) => void,
 ): AsyncGenerator<{ readonly offset: number; readonly bytes: Uint8Array<ArrayBuffer> }> {
-  const { path } = requestFor("GET /vms/{uuid}/backups/data", { uuid: vm, query: { name, disk } });
+  const query = { name, disk, ...onDamage && { salvage: true } };
+  const { path } = requestFor("GET /vms/{uuid}/backups/data", { uuid: vm, query });
+  const report = (ranges: readonly Extent[] = []): void => ranges.forEach((range) => onDamage?.(range));
+  const read = (response: Response): Promise<Uint8Array<ArrayBuffer>> => {
+    report(JSON.parse(response.headers.get(HEADERS.damaged) ?? "[]"));
+    return response.bytes();
+  };
   for (let next: number | undefined = 0; next !== undefined;) {
     const extents: Extents = await cluster.call("GET /vms/{uuid}/backups/extents", {
       uuid: vm,
-      query: { name, disk, offset: next },
+      query: { ...query, offset: next },
     });
+    report(extents.damaged);
     for (const { offset: first, length } of extents.items) {
       for (let offset = first; offset < first + length;) {
         const headers = { range: `bytes=${offset}-${first + length - 1}` };
-        const bytes = await cluster.server.follow(path, (response) => response.bytes(), { headers });
+        const bytes = await cluster.server.follow(path, read, { headers });
         if (bytes.length === 0) throw new VirtxError("unreachable", "The server sent no backup data");
         yield { offset, bytes };
         offset += bytes.length;

@@ -74,8 +74,3 @@ export function overdueAt(
 ): number {
   return expectS === 0 ? Infinity : Math.max(since + 1_000 * expectS, due + 1_000 * expectS / 2);
 }
-
-/** Asked before a VM comes back from a vault as itself. */
-export function originalWarning(source: string): string {
-  return `the VM would run twice if its original still runs at "${source}"`;
-}

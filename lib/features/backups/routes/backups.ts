@@ -37,6 +37,7 @@ import type { TeamAccess } from "../../../api/pipeline/operation.ts";
 import { isInScope } from "../../../model/access/vm_scope.ts";
 import type { VmOwners } from "../../../vm/ownership/vm_owners.ts";
 import { backupQuotaOf } from "../../../api/pipeline/exchange.ts";
+import { HEADERS } from "../../../http/headers.ts";
 
 /** The most that one request reads. It is held in memory. */
 const RANGE_MAX_BYTES = 8 << 20;
@@ -52,6 +53,9 @@ const Name = text("The name of the backup").regex(BACKUP_NAME, "must be like 202
 const DiskQuery = z.strictObject({
   name: Name,
   disk: integer("The position of the disk; without it 0, the first", 0, EXTRA_DISKS_MAX),
+  salvage: z.enum(["true", "false"]).optional().openapi({
+    description: "true: read what is left of a damaged disk, and name the damaged ranges instead of failing",
+  }),
 });
 
 const TestSchema = z.object({
@@ -84,6 +88,7 @@ const BackupSchema = z.object({
       physical: int64("MiB that it takes in this backup, with expired bases that are not folded yet"),
       parent: text("The backup since which it only has the changes; empty if it is complete"),
       why: text("Why it is complete, or empty"),
+      flaw: text("Why this disk cannot be restored; missing if no damage is known").optional(),
     }).openapi("BackupDisk"),
   ),
   partial: flag("Set if it lacks a disk of the VM, or has omitted_files").optional(),
@@ -91,7 +96,7 @@ const BackupSchema = z.object({
     z.object({ element: text("The path of the element below <domain>"), path: text("The file") })
       .openapi("OmittedFile"),
   ).optional().describe("The files that the VM's libvirt XML names, and that no backup includes"),
-  flaw: text("Why it cannot be restored; empty if no damage is known"),
+  flaw: text("Why it cannot be restored whole; empty if no damage is known"),
   doubt: text("Why it may hold wrong data, although it can be restored").optional(),
   checksums: flag("Whether it and its bases have checksums").optional(),
   verified: timestamp("When it was last verified; 0 if never").optional(),
@@ -103,6 +108,8 @@ const BackupSchema = z.object({
     source: text("The name of the cluster that it was pulled from"),
     arrived: timestamp("When it was complete, by this host's clock"),
   }).optional().describe("Set in a vault"),
+  origin: text("Set if it was fetched from a target to which another cluster wrote it: that writer")
+    .optional(),
 }).openapi("Backup") satisfies z.ZodType<Backup>;
 
 const BackupListSchema = z.object({
@@ -133,8 +140,11 @@ const VerificationSchema = z.object({
   }),
 }).openapi("BackupVerification");
 
+const ExtentSchema = z.object({ offset: int64("Bytes"), length: int64("Bytes") }).openapi("Extent");
+
 const ExtentsSchema = z.object({
-  items: z.array(z.object({ offset: int64("Bytes"), length: int64("Bytes") }).openapi("Extent")),
+  items: z.array(ExtentSchema),
+  damaged: z.array(ExtentSchema).optional().describe("With salvage: the ranges of which nothing is known"),
   next: int64("The offset for the next request; absent after the last").optional(),
 }).openapi("Extents");
 
@@ -464,11 +474,14 @@ export function addBackupOperations(
       }),
       answers: { 200: { description: "In order", schema: ExtentsSchema } },
     },
-    async ({ uuid: vm, query: { offset = 0, since, name, disk = 0 } }) =>
-      respondJson(
+    async ({ uuid: vm, query: { offset = 0, since, name, disk = 0, ...query } }) => {
+      const salvage = query.salvage === "true";
+      if (salvage && since !== undefined) throw new VirtxError("invalid", msg`Use either since or salvage`);
+      return respondJson(
         200,
-        await use("read a backup", (backups) => backups.extents({ vm, name, disk }, offset, since)),
-      ),
+        await use("read a backup", (backups) => backups.extents({ vm, name, disk, salvage }, offset, since)),
+      );
+    },
   );
 
   endpoints.add({
@@ -626,20 +639,24 @@ export function addBackupOperations(
         description: "The range, or its beginning",
         type: BYTES_TYPE,
         schema: z.string().openapi({ format: "binary" }),
-        headers: { "content-range": "The bytes that are sent, and the size of the disk" },
+        headers: {
+          "content-range": "The bytes that are sent, and the size of the disk",
+          [HEADERS.damaged]: "With salvage: the ranges that are sent as zeros, as a JSON list of Extent",
+        },
       },
     },
-  }, async ({ uuid: vm, query: { name, disk = 0 }, request }) => {
+  }, async ({ uuid: vm, query: { name, disk = 0, salvage }, request }) => {
     const [, first, last] = /^bytes=(\d{1,15})-(\d{0,15})$/.exec(request.headers.get("range") ?? "") ?? [];
     const offset = Number(first), length = Math.min(RANGE_MAX_BYTES, Number(last || Infinity) + 1 - offset);
     if (!(length > 0)) {
       throw new VirtxError("invalid", msg`The request needs a header such as Range: bytes=0-1048575`);
     }
-    const { bytes, size } = await use(
+    const { bytes, size, damaged } = await use(
       "read a backup",
-      (backups) => backups.read({ vm, name, disk }, { offset, length }),
+      (backups) => backups.read({ vm, name, disk, salvage: salvage === "true" }, { offset, length }),
     );
     const response = respond(206, bytes, BYTES_TYPE);
+    if (damaged?.length) response.headers.set(HEADERS.damaged, JSON.stringify(damaged));
     response.headers.set("content-range", `bytes ${offset}-${offset + bytes.length - 1}/${size}`);
     return response;
   });

@@ -40,8 +40,8 @@ export function addRestoreOperations(
 ): void {
   const { tracking, inventory, scheduling } = o;
   const restores = new Restores(o);
-  const sourceOf = (vm: string, name: string) =>
-    endpoints.onStorage(msg`read a backup`, () => restores.source(vm, name));
+  const sourceOf = (...args: Parameters<Restores["source"]>) =>
+    endpoints.onStorage(msg`read a backup`, () => restores.source(...args));
   const common = {
     access: "operator",
     method: "post",
@@ -83,7 +83,7 @@ export function addRestoreOperations(
     async performs({ uuid, body }) {
       const vm = inventory.vm(uuid);
       if (vm === undefined) throw unknownVm(uuid, "restore");
-      const { vmdef } = planInPlace(await o.definitionOf(vm), await sourceOf(uuid, body.backup), body);
+      const { vmdef } = planInPlace(await o.definitionOf(vm), await sourceOf(uuid, body), body);
       return { update: { vmdef, deletestorage: true } };
     },
   }, async (input) => {
@@ -127,7 +127,7 @@ export function addRestoreOperations(
       const isSettled = hostHeader(exchange, HEADERS.loop) !== null ||
         principal?.kind === "user" && principal.scope?.hosts !== undefined;
       if (body.host !== undefined || isSettled) return body.host;
-      const { vmdef } = validPlan(await sourceOf(uuid, body.backup), body);
+      const { vmdef } = validPlan(await sourceOf(uuid, body), body);
       const host = await bestHost(vmdef);
       // In isolation, any host will do if none has the VM's networks.
       return host || !body.isolated ? host : await bestHost(withNics(vmdef, []));
@@ -135,7 +135,7 @@ export function addRestoreOperations(
     namedHost: ({ body }) => body.host ?? "",
     data: ({ body }) => ({ backup: body.backup }),
     async performs({ uuid, body }) {
-      const { vmdef } = validPlan(await sourceOf(uuid, body.backup), body);
+      const { vmdef } = validPlan(await sourceOf(uuid, body), body);
       return { create: { vmdef, host: body.host ?? "", ...body.name === undefined && { uuid } } };
     },
     failures: [...common.failures, "duplicate"],

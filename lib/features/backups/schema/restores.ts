@@ -32,7 +32,9 @@ const COMMON = {
     "Isolate the VM from all networks before its guest starts, as VmIsolate does. A new VM does without the " +
       "NICs whose networks its host lacks",
   ).optional(),
-  original_off: flag("Confirms that the VM no longer runs where a vault has pulled the backup from")
+  original_off: flag(
+    "Confirms that the VM no longer runs in the other cluster from which the backup has come",
+  )
     .optional(),
   plan: text("From the dry run").regex(/^[0-9a-f]{32}$/, "must be that of a dry run").optional(),
 };
@@ -93,4 +95,6 @@ export const RestoreVerdictSchema = z.object({
   disks: DiskSteps,
   vmdef: VmdefSchema,
   plan: text("Identifies all this, for the restore itself"),
+  losses: z.array(text("A loss that the request does not name")).optional()
+    .describe("If there are any, the restore is refused without this plan. They are among the warnings too"),
 }).openapi("RestoreVerdict");

@@ -77,6 +77,7 @@ import { labelBackup } from "../../../storage/backups/labels.ts";
 import type { RunningWork, VmQueue } from "../../../vm/queue/queue.ts";
 import { confirmRight } from "../../../access/waiting_change.ts";
 import type { ClusterPlatform } from "../../../host/cluster_platform.ts";
+import { salvagedBytes, salvagedExtents } from "../../../storage/backups/salvage.ts";
 
 /**
  * Dependencies of {@link Backups}.
@@ -413,8 +414,11 @@ export class Backups implements BackupUseCases {
   async extents(disk: BackedUpDisk, offset: number, since?: string) {
     return await this.#withDisk(disk, async (backup, { path, bytes }) => {
       const length = Math.max(0, Math.min(WINDOW_BYTES, bytes - offset));
-      const items = await this.#o.store.extents(backup, path, { offset, length }, since);
-      return { items, ...offset + length < bytes && { next: offset + length } };
+      const { store } = this.#o;
+      const found = disk.salvage
+        ? await salvagedExtents(store.tree.files, await store.remains(backup, path), { offset, length })
+        : { items: await store.extents(backup, path, { offset, length }, since) };
+      return { ...found, ...offset + length < bytes && { next: offset + length } };
     });
   }
 
@@ -422,7 +426,9 @@ export class Backups implements BackupUseCases {
     return await this.#withDisk(disk, async (backup, { path, bytes: size }) => {
       const range = { offset, length: Math.min(length, size - offset) };
       if (range.length <= 0) throw new VirtxError("invalid", msg`the disk has only ${size} bytes`);
-      return { bytes: await this.#o.store.bytes(backup, path, range), size };
+      const { store } = this.#o;
+      if (!disk.salvage) return { bytes: await store.bytes(backup, path, range), size };
+      return { ...await salvagedBytes(store.tree.files, await store.remains(backup, path), range), size };
     });
   }
 

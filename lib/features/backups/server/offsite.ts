@@ -38,6 +38,7 @@ import type { BackupsOptions } from "./backups.ts";
 import { withoutFolds } from "./folds.ts";
 import { type AsOf, type BackupServices, Targets } from "./targets.ts";
 import { parentsOf } from "../../../storage/backups/backup_manifest.ts";
+import { writerOf } from "../model/offsite_writers.ts";
 
 /** `uploading.<repository ID>` outlives an upload that was interrupted. */
 const UPLOADING = "uploading.";
@@ -217,10 +218,11 @@ export class Offsite {
         const only = wanted.map((path) => `--include=${vm}/${basename(path)}`);
         // Without a lock, because a lost cluster may have left one, and the key may be read-only.
         await restic.run(["restore", "--no-lock", snapshot, "--target", store.tree.at(staged.name), ...only]);
+        const origin = found.cluster === id ? "" : writerOf(found);
         for (const path of wanted) {
           const place = { vm, pool, name: basename(path) };
           const replaced = local.find((one) => one.name === place.name && !one.damaged.includes(MANIFEST));
-          await this.#staging.install(staged.name + path, place, replaced?.manifest.id, signal);
+          await this.#staging.install(staged.name + path, place, replaced?.manifest.id, origin, signal);
           await store.announceRename(pool);
           // The target may no longer have what it had earlier.
           if (transfer.asOf === undefined) await this.#mark(place, UPLOADED + target.id);

@@ -14,11 +14,12 @@ import {
   type DiskStep,
   diskSteps,
   NOTE_FIELD,
+  requireIntactChoice,
   type RestorePlan,
   type RestoreSource,
 } from "../model/restore/plan.ts";
-import { originalWarning } from "../model/vault.ts";
-import { isGood, judgeBackup, requireIntact } from "../../../model/storage/backup_verdict.ts";
+import { newerInTrash, type RestoreKind, riskOfTwins } from "../model/restore/risks.ts";
+import { isGood, judgeBackup } from "../../../model/storage/backup_verdict.ts";
 import {
   allDisks,
   type DefinitionPermissions,
@@ -36,6 +37,9 @@ import type { DiskStream } from "../../../model/disk_stream.ts";
 import type { LiveRestores } from "./live_restores.ts";
 import type { CheckedChange, Workflow } from "../../../vm/interfaces/workflow.ts";
 import type { Pools } from "../../../storage/pools.ts";
+import type { Trash } from "../../../storage/trash.ts";
+import type { Backup } from "../../../model/storage/backup.ts";
+import { writtenDisks } from "../../../domain_xml/checks/disk_files.ts";
 
 interface RestoreRequest {
   /** The name of the backup. */
@@ -54,21 +58,25 @@ export interface RestoreVerdict extends DefinitionVerdict {
   readonly disks: readonly DiskStep[];
   readonly vmdef: Vmdef;
   readonly plan: string;
+  readonly losses?: readonly string[] | undefined;
 }
 
 export interface RestoresOptions {
   readonly vms: Pick<VmUseCases, "get" | "create" | "checkCreate" | "update" | "checkUpdate" | "workflows">;
   readonly service: Pick<LazyBackups, "backups"> & {
     readonly pools: Pick<Pools, "takenFor">;
+    readonly trash: Pick<Trash, "list">;
     liveRestores(): Promise<Pick<LiveRestores, "plan">>;
   };
-  readonly owners?: Pick<VmOwners, "of" | "tagsFor"> | undefined;
+  readonly owners?: Pick<VmOwners, "of" | "tagsFor" | "withLastGroups"> | undefined;
 }
 
 interface Planned extends RestorePlan {
   readonly source: RestoreSource;
   /** The mark of the new files, and a hash of all that was decided. */
   readonly token: string;
+  /** What it loses without the request saying so. Only a request with its token may do that. */
+  readonly losses?: readonly string[];
 }
 
 interface InPlace {
@@ -92,10 +100,11 @@ export class Restores {
   }
 
   /**
-   * The backup has the tags of the VM's present teams, so that a restore does not undo a hand-over.
-   * @throws VirtxError no_such_backup; conflict: it is damaged; storage
+   * The backup has the VM's last teams and firewall groups, so that a restore undoes neither.
+   * @throws VirtxError no_such_backup; conflict: a chosen disk is damaged; storage
    */
-  async source(vm: string, name: string): Promise<RestoreSource> {
+  async source(vm: string, request: RestoreRequest & DiskChoice): Promise<RestoreSource> {
+    const { backup: name } = request;
     const all = await this.#o.service.backups();
     // A pool that hangs only matters if the backup may be in it. The full list then fails with the reason.
     const { items, missing } = await all.page({ vm, name, isPartial: true });
@@ -105,10 +114,11 @@ export class Restores {
     const backups = isGood(judgeBackup(backup).state)
       ? named
       : (await all.page({ vm, isPartial: true })).items;
-    requireIntact(backup, backups, backup.vmdef.name);
+    requireIntactChoice({ backup, backups }, backup.vmdef.name, request);
     const { owners } = this.#o;
-    const { vmdef } = backup;
-    const custom = owners?.tagsFor(vmdef.custom, await owners.of(vm)) ?? vmdef.custom;
+    const owner = await owners?.of(vm);
+    const vmdef = await owners?.withLastGroups(backup.vmdef, owner) ?? backup.vmdef;
+    const custom = owners?.tagsFor(vmdef.custom, owner) ?? vmdef.custom;
     return { backup: { ...backup, vmdef: { ...vmdef, custom } }, backups };
   }
 
@@ -183,6 +193,7 @@ export class Restores {
     const { vms } = this.#o;
     const run = async () => {
       const { planned, creation } = await this.#planNewVm(vm, request);
+      requireAccepted(planned, request);
       await vms.create(creation, uuid, control);
       tellNotes(planned, request, control);
       return uuid;
@@ -200,8 +211,8 @@ export class Restores {
     request: InPlaceRequest,
   ): Promise<InPlace> {
     const { def, runinfo } = await this.#o.vms.get(uuid);
-    const source = await this.source(uuid, request.backup);
-    requireOriginalOff(source, request);
+    const source = await this.source(uuid, request);
+    requireOriginalOff(source, request, "in place");
     const mark = request.plan?.slice(0, 4) ?? newFileMark();
     const taken = await this.#o.service.pools.takenFor(def.name, request.pool);
     const plan = planInPlace(def, source, { ...request, taken }, mark);
@@ -233,9 +244,9 @@ export class Restores {
     vm: string,
     request: NewVmRequest,
   ): Promise<{ readonly planned: Planned; readonly creation: VmCreateOptions & DefinitionPermissions }> {
-    const source = await this.source(vm, request.backup);
+    const source = await this.source(vm, request);
     const { name, duplicateName = false } = request;
-    if (name === undefined) requireOriginalOff(source, request);
+    requireOriginalOff(source, request, name === undefined ? "as itself" : "copy");
     const creating = (vmdef: Vmdef) => ({
       vmdef,
       host: "",
@@ -249,9 +260,21 @@ export class Restores {
       request.isolated ? await withoutMissingNetworks(whole, verdictOn) : whole,
       verdictOn,
     );
-    const token = tokenOf("0000", plan.vmdef, name === undefined ? vm : "");
+    const losses = name === undefined ? await this.#newerCopies(source.backup) : [];
+    const token = tokenOf("0000", plan.vmdef, [name === undefined ? vm : "", ...losses].join());
     const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };
-    return { planned: confirmed({ ...plan, source, token }, request), creation };
+    const notes = [...losses, ...plan.notes];
+    return { planned: confirmed({ ...plan, notes, losses, source, token }, request), creation };
+  }
+
+  /** The disks of a deleted VM expire in the trash, unnoticed by somebody who has the VM back. */
+  async #newerCopies(backup: Backup): Promise<readonly string[]> {
+    const entries = await this.#o.service.trash.list(({ vm }) => vm === backup.vm);
+    const newest = entries.findLast(({ info }) =>
+      info?.xml !== undefined && !info.leftover && info.deletedAt > backup.taken &&
+      writtenDisks(info.xml).some((disk) => info.files.some(({ path }) => path === disk))
+    );
+    return newest ? [newerInTrash(backup, newest.id)] : [];
   }
 
   /** A restore never ends an isolation. */
@@ -293,15 +316,13 @@ export function validPlan(source: RestoreSource, choice: NewVmChoice): RestorePl
   });
 }
 
-/** A vault cannot ask its source, which may be lost or may lie. @throws VirtxError conflict */
-function requireOriginalOff(
-  { backup: { pulled, vmdef } }: RestoreSource,
-  { original_off }: DiskChoice,
-): void {
-  if (pulled === undefined || original_off) return;
+/** Another cluster cannot be asked: it may be lost, or may lie. @throws VirtxError conflict */
+function requireOriginalOff({ backup }: RestoreSource, choice: DiskChoice, kind: RestoreKind): void {
+  const risk = riskOfTwins(backup, kind, choice);
+  if (risk === undefined || choice.original_off) return;
   throw new VirtxError(
     "conflict",
-    msg`Cannot restore VM "${vmdef.name}": ${originalWarning(pulled.source)}; confirm that it is off
+    msg`Cannot restore VM "${backup.vmdef.name}": ${risk}; confirm that it is off
       (original_off), or restore a copy under another name`,
   );
 }
@@ -317,6 +338,13 @@ function confirmed(planned: Planned, { plan, backup }: RestoreRequest): Planned 
   throw new VirtxError("stale", msg`Cannot restore backup ${backup} of VM "${planned.vmdef.name}": ${why}`);
 }
 
+/** @throws VirtxError conflict */
+function requireAccepted({ losses = [], vmdef }: Planned, { plan }: RestoreRequest): void {
+  if (losses.length === 0 || plan !== undefined) return;
+  const way = msg`To restore the backup all the same, send the plan of a dry run`;
+  throw new VirtxError("conflict", msg`Cannot restore VM "${vmdef.name}": ${losses.join("; ")}. ${way}`);
+}
+
 /** A client that confirms the plan of an earlier dry run knows them. */
 function newNotes({ notes }: RestorePlan, { plan }: RestoreRequest): readonly string[] {
   return plan === undefined ? notes : [];
@@ -327,8 +355,15 @@ function tellNotes(planned: RestorePlan, request: RestoreRequest, control?: Oper
 }
 
 function verdictOf(planned: Planned, request: RestoreRequest, verdict: DefinitionVerdict): RestoreVerdict {
-  const { vmdef, source, token } = planned;
+  const { vmdef, source, token, losses } = planned;
   const notes = newNotes(planned, request).map((message) => fieldIssue(NOTE_FIELD, safe(message)));
   const warnings = [...notes, ...verdict.warnings];
-  return { ...verdict, warnings, disks: diskSteps(vmdef, source.backup), vmdef, plan: token };
+  return {
+    ...verdict,
+    warnings,
+    disks: diskSteps(vmdef, source.backup),
+    vmdef,
+    plan: token,
+    ...losses?.length && { losses },
+  };
 }

@@ -63,6 +63,10 @@ export class BackupService implements LazyBackups {
     return this.#o.backupServices;
   }
 
+  get trash(): Pick<Storage["trash"], "list"> {
+    return this.#o.storage.trash;
+  }
+
   get pools(): Pick<Storage["pools"], "takenFor" | "forBackups"> {
     return this.#o.storage.pools;
   }

@@ -1,5 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { BackupTest, BackupVerification, Extent, LatestBackups } from "../../../model/api.gen.ts";
+import type {
+  BackupTest,
+  BackupVerification,
+  Extent,
+  Extents,
+  LatestBackups,
+} from "../../../model/api.gen.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import type { BackedUpDisk, Backup, BackupLabels, BackupOptions } from "../../../model/storage/backup.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
@@ -41,12 +47,14 @@ export interface BackupUseCases {
     disk: BackedUpDisk,
     offset: number,
     since?: string,
-  ): Promise<{ readonly items: readonly Extent[]; readonly next?: number }>;
+  ): Promise<Extents>;
   /** A range, or as much of it as the disk has, with the size of the disk. */
   read(
     disk: BackedUpDisk,
     range: Extent,
-  ): Promise<{ readonly bytes: Uint8Array<ArrayBuffer>; readonly size: number }>;
+  ): Promise<
+    { readonly bytes: Uint8Array<ArrayBuffer>; readonly size: number; readonly damaged?: readonly Extent[] }
+  >;
 }
 
 /** Restore drills. Any host that has the backup's pool can run one. */

@@ -24,7 +24,7 @@ import { dateText } from "../../../page/parts/dates.ts";
 import { callsInTurn } from "../../../page/parts/in_turn.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import { capitalised } from "../../../page/parts/states.tsx";
-import { originalWarning } from "../model/vault.ts";
+import { riskOfTwins } from "../model/restore/risks.ts";
 import { useState } from "preact/hooks";
 import { useFateOfFiles } from "../../../page/live/trash_hours.ts";
 
@@ -108,12 +108,13 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
           present: present === NO_DISK ? "" : present,
         }));
         const { nets, words } = mapping.plan(values);
+        const risk = riskOfTwins(backup, "in place");
         return {
           call: restoringInPlace(backup, pairs, {
             ...how.body,
             ...restart && { restart },
             ...nets && { nets },
-            ...backup.pulled && { original_off: true },
+            ...risk !== undefined && { original_off: true },
           }),
           words: [
             "backup",
@@ -127,7 +128,7 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
           ],
           effects: [
             `Its disks go back to ${timeOf(backup)}. ${restart ? "It is restarted" : "It must be off"}.`,
-            backup.pulled && `${capitalised(originalWarning(backup.pulled.source))}.`,
+            risk && `${capitalised(risk)}.`,
             `The replaced disks ${fate}. ` +
             (nets ? "Its CPUs and memory stay." : "Its CPUs, memory and NICs stay."),
             ...how.effects,
@@ -174,15 +175,15 @@ function NewVmForm(
   const pools = usePoolChoices(anyHost(), "copy"), old = vmNameOf(backup);
   const [suggested] = useState(() => isIsolated ? copyName(old) : "");
   const mapping = useNetworkMapping(backup.vmdef, cluster.vms.get(backup.vm)?.host ?? anyHost());
-  const source = isCopy ? undefined : backup.pulled?.source;
+  const risk = riskOfTwins(backup, isCopy ? "copy" : "as itself");
   return (
     <FormDialog<NewVmValues, unknown>
       title={isCopy
         ? `Restore ${old} as a new VM`
-        : source
-        ? `Restore ${old} from ${source}`
+        : risk
+        ? `Restore ${old} from ${backup.pulled?.source ?? "another cluster"}`
         : `Restore the deleted VM ${old}`}
-      confirmWith={source && old}
+      confirmWith={risk && old}
       action="Restore"
       initial={{
         ...mapping.initial,
@@ -221,7 +222,7 @@ function NewVmForm(
             start,
             ...isolated && { isolated },
             ...hardware && { hardware },
-            ...source !== undefined && { original_off: true },
+            ...risk !== undefined && { original_off: true },
             ...how.body,
           }),
           words: [
@@ -244,7 +245,7 @@ function NewVmForm(
         };
       }}
     >
-      {source && <Note tone="warn">{capitalised(originalWarning(source))}. Make sure that it is off.</Note>}
+      {risk && <Note tone="warn">{capitalised(risk)}. Make sure that it is off.</Note>}
       {isProtected && (
         <Note tone="warn">{old} has deletion protection, so it cannot be restored in place.</Note>
       )}

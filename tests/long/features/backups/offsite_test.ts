@@ -92,7 +92,8 @@ Deno.test("a cluster with other keys restores a lost VM from S3 alone, although 
     assert.match(await fresh.must(`virtx backup target backups far ${asOf}`), /web /);
     await fresh.must(`virtx backup target fetch far --all ${asOf}`);
     vm.at = 2;
-    await vm.must("backup restore");
+    assert.match((await fresh.sh(vm.line("backup restore"))).stderr, /would run twice/);
+    await vm.must("backup restore --yes");
     await vm.check("after the restore");
     assert.deepEqual(await readFirmwareMarkers(fresh.host, firmware), MARKERS);
     assert.equal(await fresh.must(identity), identityBefore);

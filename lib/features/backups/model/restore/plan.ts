@@ -7,7 +7,7 @@ import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { type Backup, parseBackupId } from "../../../../model/storage/backup.ts";
-import { judgeBackup, partialText } from "../../../../model/storage/backup_verdict.ts";
+import { judgeBackup, partialText, requireIntact } from "../../../../model/storage/backup_verdict.ts";
 import { allDisks, type Disk, isWritten, type Net, type Vmdef } from "../../../../model/vm.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
@@ -31,7 +31,7 @@ export interface DiskChoice {
   readonly nets?: readonly Net[] | undefined;
   /** The VM is isolated from all networks. Its definition does not show that. */
   readonly isolated?: boolean | undefined;
-  /** A VM only comes back from a vault as itself if the user vouches for this. */
+  /** A VM of another cluster only comes back as itself if the user vouches for this. */
   readonly original_off?: boolean | undefined;
 }
 
@@ -116,6 +116,16 @@ export function excludedPaths(backup: Backup, { disks = [], exclude = [] }: Disk
   ];
   if (saved.some((path) => !excluded.includes(path))) return excluded;
   throw new VirtxError("invalid", "--exclude leaves no disk to restore");
+}
+
+/** @throws VirtxError conflict: a chosen disk is damaged; invalid */
+export function requireIntactChoice(
+  { backup, backups }: RestoreSource,
+  vmName: string,
+  choice: DiskChoice,
+): void {
+  const isChosen = backup.flaw !== "" && Boolean(choice.disks?.length || choice.exclude?.length);
+  requireIntact(backup, backups, vmName, isChosen ? excludedPaths(backup, choice) : []);
 }
 
 /** A disk's settings, with the content and the ID of a disk in a backup. */

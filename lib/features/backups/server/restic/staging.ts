@@ -44,11 +44,13 @@ export class Staging {
   /**
    * Checks a restored backup and moves it into place, its manifest last.
    * @param replaced the ID of a damaged backup that is there
+   * @param origin see {@link FETCHED}
    */
   async install(
     from: string,
     place: BackupPlace,
     replaced: string | undefined,
+    origin: string,
     signal?: AbortSignal,
   ): Promise<void> {
     const tree = this.#tree, { files } = tree, to = directoryOf(place);
@@ -72,7 +74,7 @@ export class Staging {
     }
     await makeForGuests(tree, to);
     if (replaced === undefined) {
-      await files.write(tree.at(`${to}/${FETCHED}`), new Uint8Array(), PRIVATE_FILE);
+      await files.write(tree.at(`${to}/${FETCHED}`), new TextEncoder().encode(origin), PRIVATE_FILE);
     }
     for (const name of [...names.filter((name) => name !== MANIFEST), MANIFEST]) {
       const file = tree.at(`${from}/${name}`);

@@ -172,6 +172,46 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
     assert.match(await must(`backup restore db ${partial}`), text);
   });
 
+  await t.step("a backup does not silently take the place of a newer copy in the trash", async () => {
+    await must("vm create --name gone --memory 64MiB --disk size=1MiB");
+    const vm = await uuidOf("gone");
+    const name = await backUp("gone");
+    await must("vm delete gone --storage --yes");
+    const newer = /the trash has the VM as it was deleted.*virtx trash restore/;
+    assert.match((await api(`/vms/${vm}/backups/restore`, { backup: name })).body.detail, newer);
+    assert.match((await virtx("backup restore gone")).stderr, newer);
+    assert.equal((await api(`/vms/${vm}`)).status, 404);
+    await must("backup restore gone --yes");
+  });
+
+  await t.step("intact disks of a damaged backup are restored, and the rest is salvaged", async () => {
+    await must("vm create --name hurt --memory 64MiB --disk size=2MiB,name=os --disk size=2MiB,name=data");
+    await run("qemu-io", "-c", "write -P 7 0 1M", root.at("ds/hurt/disk1.qcow2"));
+    await onDisks("write", "hurt", 1, 7);
+    const name = await backUp("hurt");
+    const file = root.at(`ds/.virtxd/backups/${await uuidOf("hurt")}/${name}/disk1.qcow2`);
+    const stored = await Deno.readFile(file);
+    await Deno.writeFile(file, stored.with(stored.indexOf(7, 300_000) + 3 * 65_536, 0));
+    await onDisks("write", "hurt", 3, 4);
+
+    const partial = await virtx(`backup download hurt ${root.at("partial")}`);
+    assert.match(partial.stderr, /disk1.raw is left out: .* is damaged .*--salvage/);
+    assert.equal(partial.code, 1);
+    assert.equal((await Deno.readFile(root.at("partial/disk0.raw")))[0], 1);
+    assert.match((await virtx("backup restore hurt --yes")).stderr, /can exclude \S+disk1.qcow2/);
+    await must("backup restore hurt --disk os --yes");
+    await onDisks("read", "hurt", 1, 4);
+
+    assert.match(
+      await must(`backup download hurt ${root.at("all")} --salvage`),
+      /bytes 196608-262143 are lost/,
+    );
+    const expected = new Uint8Array(2 << 20).fill(7, 0, 1 << 20).fill(0, 196_608, 262_144);
+    assert.deepEqual(await Deno.readFile(root.at("all/disk1.raw")), expected);
+    await Deno.truncate(file, 100);
+    assert.match(await must(`backup download hurt ${root.at("none")} --salvage`), /bytes 0-2097151 are lost/);
+  });
+
   await t.step("bad requests are refused with their cause", async () => {
     for (
       const [route, body, status, why] of [
