@@ -6,7 +6,7 @@ import { withUnrecordedPaths } from "../model/definition/former_paths.ts";
 import { allDisks, type Disk, type FormerPath, isWritten, type Vmdef } from "../model/vm.ts";
 import { readMark, withMark } from "./marks.ts";
 import { parseDomainXml } from "./parse.ts";
-import { foreignBasesOf } from "./checks/disk_files.ts";
+import { foreignBasesOf } from "./foreign_bases.ts";
 import { isSameData } from "../std/json.ts";
 
 /** A disk that is restored every night must not grow the definition. Its first path always stays. */

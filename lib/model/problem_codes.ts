@@ -26,7 +26,7 @@ export const PROBLEM_CODES = {
   backup_damaged: [
     "critical",
     "Backup is damaged",
-    msg`Make a new backup, or if the VM is gone, run [virtx backup download --salvage]. Then delete the damaged one; see [virtx backup list]`,
+    msg`Make a new backup, or if the VM is gone, restore its intact disks. Then delete the damaged one; see [virtx backup list]`,
   ],
   backup_failed: ["warning", "Backup failed", msg`Fix the cause; the schedule retries automatically`],
   backup_job_empty: [
@@ -292,7 +292,7 @@ export const PROBLEM_CODES = {
   nic_disconnected: [
     "warning",
     "NIC is disconnected",
-    msg`Create the firewall groups here, then connect it with [virtx vm update VM --net mac=MAC,link=up]`,
+    msg`Create the firewall groups here, then set the link of the NIC to up; see [virtx vm get]`,
   ],
   nic_unfiltered: [
     "warning",

@@ -34,7 +34,6 @@ export async function recordPresentOvercommit(
       if ((settings.memoryReserve ?? settings.memoryOvercommit) !== undefined) return settings;
       log.warn("this host's guests have more memory than it has, so that is recorded as its limit", {
         ratio,
-        hint: "virtx host set --memory-overcommit changes it",
       });
       return { ...settings, memoryOvercommit: ratio };
     });

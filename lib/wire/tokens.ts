@@ -80,8 +80,8 @@ const Scope = z.strictObject({
 )
   .openapi("TokenScope", {
     description:
-      "The VMs that the user may change and create, if all that is given matches. Without `hosts` or " +
-      "`private`, the user sees all others",
+      "The VMs that the user may change and create, if all that is given matches. If `private` is false " +
+      "and there are no `hosts`, the user sees all others",
   });
 
 export const TeamName = z.string().regex(

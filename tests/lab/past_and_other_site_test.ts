@@ -87,7 +87,7 @@ Deno.test("a running VM's past is read without a trace in its files", async (t) 
     assert.match(await desk.must("virtx vm get check"), /running[^]*Isolated/);
     assert.deepEqual(await nics("check"), []);
 
-    await vm.must("backup restore --host virt1 --net from=lan,bridge=br0");
+    await vm.must("backup restore --host virt1 --net from=lan,bridge=br0 --yes");
     assert.deepEqual(await nics("known"), [`br0 ${macs[0]}`, `gone ${macs[1]}`]);
     await vm.must("backup restore --yes --restart --net from=gone,bridge=br0,vlan=0");
     assert.deepEqual(await nics("known"), [`br0 ${macs[0]}`, `br0 ${macs[1]}`]);

@@ -24,6 +24,8 @@ const OWN_FILES =
 /** All other such calls: how many a file has, and why they lose nothing that a user wants. */
 const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> = {
   "cli/changes/guest_files.ts": [1, "its own partial download"],
+  "features/backups/cli/backup_download.ts": [1, "its own partial download"],
+  "scheduler/present_overcommit.ts": [1, "its own marker"],
   "features/backups/server/vault/drafts.ts": [2, "its own draft, which is renamed to a free name"],
   "features/adoption/server/disks.ts": [1, "one of two names of a file"],
   "features/imports/server/proxmox/ssh.ts": [3, "its own key files"],

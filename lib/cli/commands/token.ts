@@ -100,7 +100,7 @@ export const TOKEN_COMMANDS: readonly Command[] = [
       },
       {
         command: "virtx token create blue --role operator --custom team=blue",
-        summary: "For a team that has its own VMs, and sees all others",
+        summary: "For a team that has its own VMs",
       },
       {
         command:

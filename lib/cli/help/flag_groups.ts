@@ -65,6 +65,11 @@ const OF_NOTIFICATIONS: Headings = {
   "What is sent": "severity only except remind summary heartbeat",
 };
 
+const OF_CREDENTIALS: Headings = {
+  "Scope": "vms custom hosts private no-private net firewall file-restore no-file-restore reset-scope",
+  "Quota": "max-vms max-vcpus max-memory max-disk",
+};
+
 /** By the start of a command's path. One flag name can mean different things in different commands. */
 const HEADINGS: readonly (readonly [start: string, headings: Headings])[] = [
   ["vm", OF_DEFINITIONS],
@@ -74,6 +79,10 @@ const HEADINGS: readonly (readonly [start: string, headings: Headings])[] = [
   ["backup restore", OF_RESTORES],
   ["backup job", OF_JOBS],
   ["backup target", OF_BACKUP_TARGETS],
+  ["token", OF_CREDENTIALS],
+  ["user", OF_CREDENTIALS],
+  ["team", OF_CREDENTIALS],
+  ["oidc group", OF_CREDENTIALS],
   ["notify", OF_NOTIFICATIONS],
 ];
 

@@ -63,13 +63,6 @@ export function declaredChain(xml: string, path: string): readonly { file: strin
   return chain;
 }
 
-/** See {@link foreignBases}. */
-export function foreignBasesOf(xml: string, path: string): readonly string[] {
-  if (!/<backingStore\s/.test(xml)) return [];
-  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
-  return disk === undefined ? [] : foreignBases(disk);
-}
-
 /** Undefined unless the disk is a volume of a libvirt pool. */
 export function poolVolume(xml: string, path: string): { pool: string; volume: string } | undefined {
   const source = child(disksIn(xml).find((one) => sourcePath(one) === path), "source");

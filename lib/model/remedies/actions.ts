@@ -137,6 +137,7 @@ export const REMEDY_ACTIONS = {
   "vm rescan": ["operator", "vm"],
   "vm restart": ["operator", "vm"],
   "vm secure-boot enroll": ["operator", "vm"],
+  "vm sparsify": ["operator", "vm"],
   "vm start": ["operator", "vm"],
   "vm start --ignore-memory": ["admin", "vm"],
   "vm stop": ["operator", "vm"],

@@ -129,6 +129,7 @@ export const CORE_CONTROLS: RemedyControls = {
   "vm reconnect": onVm("Reconnect", edit, reconnect),
   // The registry also has VMs that no host lists.
   "vm register": { label: "Register VM", needs: "vm", open: register },
+  "vm sparsify": vmTab("Reclaim space", "hardware", edit),
   "vm rescan": onVm(
     "Rescan",
     ACTIONS.agent,

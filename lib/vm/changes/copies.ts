@@ -1,11 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for new disks that are copies of other disks. */
-import {
-  declaredChain,
-  foreignBasesOf,
-  plainImageProblem,
-  poolVolume,
-} from "../../domain_xml/checks/disk_files.ts";
+import { declaredChain, plainImageProblem, poolVolume } from "../../domain_xml/checks/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef, isHostFile } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -19,6 +14,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import { DiskPaths } from "../ownership/disk_paths.ts";
 import { measureStreamed, movedStream } from "./streamed_disks.ts";
+import { foreignBasesOf } from "../../domain_xml/foreign_bases.ts";
 
 /** The paths of the disks that a request copies. */
 export function sourcesOf(def: Vmdef): readonly string[] {

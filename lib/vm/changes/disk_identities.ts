@@ -30,7 +30,7 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
-import { foreignBasesOf } from "../../domain_xml/checks/disk_files.ts";
+import { foreignBasesOf } from "../../domain_xml/foreign_bases.ts";
 import { MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
 
 /** Dependencies of {@link identifyDisks}. */

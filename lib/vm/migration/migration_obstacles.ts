@@ -101,9 +101,7 @@ export function vendorChange(
   const from = source?.def.cpuarch.vendor;
   const to = target.def.cpuarch.vendor;
   if (!live || domainType !== "kvm" || !from || !to || from === to) return undefined;
-  return msg`its CPU is from ${safe(to)}, and the guest has booted on one from ${
-    safe(from)
-  }; move the VM while
+  return msg`its CPU is from ${safe(to)}, and the guest has booted on one from ${safe(from)}; move it while
     it is off`;
 }
 

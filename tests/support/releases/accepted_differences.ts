@@ -22,6 +22,10 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
   settings: ["compat is gone"],
   session: [
     "virtx vm get web1 --runstate -o wide: exits with 64 instead of 0",
+    "virtx audit --vm db1 -o json: lacks $[].parameters.pool: string", // the request names no pool
+    // A copy that only lacks a disk with skip-backup is complete.
+    ...[".kind: string", ".lacks: array", ".lacks[]: string", ".place: string", ".taken: string", ": object"]
+      .map((fact) => `virtx report -o json: lacks $.vms[].newest.incomplete${fact}`),
     "virtx notify get pulse -o json: lacks $.except[]: string", // a heartbeat no longer has the filler "*"
     "virtxd uninstall --downgrade 0.6.0 --dry-run: exits with 64 instead of 1",
   ],
@@ -39,6 +43,8 @@ const UPGRADE_STEPS: readonly (readonly [RegExp, string])[] = [
     /--role operator (?=.*--(tag|custom|vms|host) )(?!.*--(private|net|team) )/,
     "$&--no-private --net any --firewall any ",
   ],
+  [/--role operator (?=.*--private )(?!.*--net )/, "$&--net any --firewall any "],
+  [/team (set|create) \S+ (?!.*--(private|net) )/, "$&--no-private --net any --firewall any "],
 ];
 
 export function upgraded(line: string): string {

@@ -110,7 +110,6 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     });
     const group = (name: string) => ({ role: "operator", scope: { name } });
     assert.deepEqual(await effectsOf("PUT /oidc/groups/dev", group("mail")), [
-      `SSO group "dev" may connect VMs to every bridge, including the hosts' own LAN`,
       'team "group:dev" gains access to VM mail',
     ]);
     assert.deepEqual(await effectsOf("PUT /oidc/groups/dev", group("files")), [

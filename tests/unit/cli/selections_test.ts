@@ -60,7 +60,7 @@ Deno.test("a selection is tagged, snapshotted and backed up as one batch each", 
 
   await t.step("a team can neither take a VM nor give one away", async () => {
     using client = Deno.createHttpClient({ caCerts: [host.authority.certificate] });
-    const token = await virtx("token create -q blue --role operator --tag team=blue");
+    const token = await virtx("token create -q blue --role operator --tag team=blue --no-private");
     const codesFor = async (body: object): Promise<readonly string[]> => {
       const answer = await fetch(`${host.url}/batches`, {
         client,

@@ -28,6 +28,8 @@ Deno.test("update changes what it is given, and keeps the rest", async (t) => {
     assert.deepEqual((await whoami()).scope, {
       custom,
       private: true,
+      networks: [],
+      firewalls: [],
       name: "web*",
       limits: { vms: 5, vcpus: 8 },
     });

@@ -110,7 +110,7 @@ Deno.test("the standard verbs work on a daemon", async (t) => {
     const cases = [
       ["preset", "one", "--cpus 2"],
       ["secret", "one", `--cloud-init password ${password}`],
-      ["backup job", "one", "--selector env=prod --schedule 2:30"],
+      ["backup job", "one", "--selector env=prod --schedule 2:30 --pool /vms"],
       ["snapshot job", "one", "--selector env=prod --schedule 2:30"],
       ["oidc group", "one", "--tag team=blue"],
       ["host fence", host, `${bmc.address} --user ${BMC_USER} --fingerprint ${bmc.fingerprint} ${password}`],

@@ -15,7 +15,7 @@ import { jobAssociations } from "../../../lib/scheduler/jobs/associations.ts";
 import { subjectOf } from "../../../lib/vm/associations/associations.ts";
 import { DeletedVms } from "../../../lib/vm/changes/deleted_vms.ts";
 import type { AssociationProvider } from "../../../lib/vm/interfaces/hooks.ts";
-import { OperationHandle } from "../../../lib/vm/operations/operation_handle.ts";
+import { OperationHandle, type WorkflowControl } from "../../../lib/vm/operations/operation_handle.ts";
 import { dependentSteps } from "../../support/dependent_steps.ts";
 import { diskAt, SharedStorage } from "../../support/shared_storage.ts";
 import { VmHost } from "../../support/vm_host.ts";
@@ -127,9 +127,14 @@ Deno.test("what a cluster has for a VM is carried along, or its loss is named", 
     assert.deepEqual([policies.has(copy), await autostarts(copy)], [false, false]);
   });
 
+  const restore = async (control: WorkflowControl = new OperationHandle()) => {
+    const { plan } = await restores.checkNewVm(uuid, { backup });
+    return await restores.newVm(uuid, { backup, plan }, uuid, control);
+  };
+
   await step("a restore prefers the policy at the deletion to that of the backup", async () => {
     const entry = await remove();
-    await restores.newVm(uuid, { backup }, uuid, new OperationHandle());
+    await restore();
     assert.deepEqual(policies.get(uuid), { priority: 2 });
     assert.equal(String(await deleted.checkRestore(entry, { name: "old" })), COPY_WARNINGS.join("; "));
     const { vm, warnings } = await deleted.restore(entry, { name: "old" });
@@ -142,7 +147,7 @@ Deno.test("what a cluster has for a VM is carried along, or its loss is named", 
     await associations.catchUp();
     assert.equal(policies.size, 0);
     await remove();
-    await restores.newVm(uuid, { backup }, uuid, new OperationHandle());
+    await restore();
     assert.deepEqual(policies.get(uuid), { priority: 1 });
   });
 
@@ -150,7 +155,7 @@ Deno.test("what a cluster has for a VM is carried along, or its loss is named", 
     const vmdef = { ...(await vms.get(uuid)).def, custom: [stackField("later", "web")] };
     await vms.update(uuid, { vmdef, deletestorage: false });
     await remove();
-    const warning = await warningOf((control) => restores.newVm(uuid, { backup }, uuid, control));
+    const warning = await warningOf(restore);
     assert.match(warning ?? "", /it loses membership of stack "later"$/);
   });
 

@@ -5,7 +5,7 @@ import { OFF } from "../../../model/cluster/desired_state.ts";
 import { withStrictLimits } from "../../../model/definition/recreation.ts";
 import { newNameProblem, validateVmdef } from "../../../model/definition/validate.ts";
 import { fieldIssue, safeIssues, VirtxError } from "../../../model/error.ts";
-import { joinedMessages, msg, safe } from "../../../model/message.ts";
+import { joined, joinedMessages, type Message, msg, safe } from "../../../model/message.ts";
 import { type InPlaceChoice, newFileMark, planInPlace } from "../model/restore/in_place.ts";
 import { withoutMissingNetworks } from "../model/restore/networks.ts";
 import { fittedToHost, type NewVmChoice, planNewVm } from "../model/restore/new_vm.ts";
@@ -76,7 +76,7 @@ interface Planned extends RestorePlan {
   /** The mark of the new files, and a hash of all that was decided. */
   readonly token: string;
   /** What it loses without the request saying so. Only a request with its token may do that. */
-  readonly losses?: readonly string[];
+  readonly losses?: readonly Message[];
 }
 
 interface InPlace {
@@ -263,12 +263,11 @@ export class Restores {
     const losses = name === undefined ? await this.#newerCopies(source.backup) : [];
     const token = tokenOf("0000", plan.vmdef, [name === undefined ? vm : "", ...losses].join());
     const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };
-    const notes = [...losses, ...plan.notes];
-    return { planned: confirmed({ ...plan, notes, losses, source, token }, request), creation };
+    return { planned: confirmed({ ...plan, losses, source, token }, request), creation };
   }
 
   /** The disks of a deleted VM expire in the trash, unnoticed by somebody who has the VM back. */
-  async #newerCopies(backup: Backup): Promise<readonly string[]> {
+  async #newerCopies(backup: Backup): Promise<readonly Message[]> {
     const entries = await this.#o.service.trash.list(({ vm }) => vm === backup.vm);
     const newest = entries.findLast(({ info }) =>
       info?.xml !== undefined && !info.leftover && info.deletedAt > backup.taken &&
@@ -342,7 +341,7 @@ function confirmed(planned: Planned, { plan, backup }: RestoreRequest): Planned 
 function requireAccepted({ losses = [], vmdef }: Planned, { plan }: RestoreRequest): void {
   if (losses.length === 0 || plan !== undefined) return;
   const way = msg`To restore the backup all the same, send the plan of a dry run`;
-  throw new VirtxError("conflict", msg`Cannot restore VM "${vmdef.name}": ${losses.join("; ")}. ${way}`);
+  throw new VirtxError("conflict", msg`Cannot restore VM "${vmdef.name}": ${joined(losses, "; ")}. ${way}`);
 }
 
 /** A client that confirms the plan of an earlier dry run knows them. */
@@ -355,8 +354,10 @@ function tellNotes(planned: RestorePlan, request: RestoreRequest, control?: Oper
 }
 
 function verdictOf(planned: Planned, request: RestoreRequest, verdict: DefinitionVerdict): RestoreVerdict {
-  const { vmdef, source, token, losses } = planned;
-  const notes = newNotes(planned, request).map((message) => fieldIssue(NOTE_FIELD, safe(message)));
+  const { vmdef, source, token, losses = [] } = planned;
+  const notes = [...losses, ...newNotes(planned, request).map(safe)].map((note) =>
+    fieldIssue(NOTE_FIELD, note)
+  );
   const warnings = [...notes, ...verdict.warnings];
   return {
     ...verdict,
@@ -364,6 +365,6 @@ function verdictOf(planned: Planned, request: RestoreRequest, verdict: Definitio
     disks: diskSteps(vmdef, source.backup),
     vmdef,
     plan: token,
-    ...losses?.length && { losses },
+    ...losses.length > 0 && { losses: losses.map(String) },
   };
 }

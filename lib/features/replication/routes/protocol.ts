@@ -22,6 +22,7 @@ import type { IncomingRequest } from "../server/remotes/incoming.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
 import { judgeLogins } from "../server/sharing/home_logins.ts";
 import { parse } from "../../../wire/check.ts";
+import { msg } from "../../../model/message.ts";
 
 const RELEASE_PATH = "/replication/releases";
 const LAST_CYCLE_PATH = "/replication/last-cycles";
@@ -73,7 +74,7 @@ export function addProtocolOperations(context: RouteContext, replicator: LazyRep
       const arrivedAt = performance.now();
       const { request: { headers }, exchange } = input;
       const credential = headers.get(protocol.CREDENTIAL_HEADER);
-      if (credential === null) throw new VirtxError("unauthenticated", "This needs the key of a remote");
+      if (credential === null) throw new VirtxError("unauthenticated", msg`This needs the key of a remote`);
       const service = await replicator();
       const remote = await service.remotes.authenticate(
         credential,

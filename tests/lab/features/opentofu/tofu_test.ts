@@ -138,7 +138,7 @@ test("OpenTofu manages a site", async (t) => {
   });
 
   await step("a plan warns of a widening of rights, and refuses an empty team", async () => {
-    await tofu.write(edited("networks = [virtx_network.lan.name]", ""));
+    await tofu.write(edited("networks = [virtx_network.lan.name]", 'networks = ["*"]'));
     assert.match(await tofu.must("tofu plan"), /widens rights[^]*"blue" may connect VMs to every bridge/);
     await tofu.write(edited("team = virtx_team.blue.name", 'team = ""'));
     assert.match(await tofu.fails("tofu plan"), /team has no value/);

@@ -29,7 +29,7 @@ export async function restoreDeleted(world: World, backup: ModelBackup): Promise
   const { model } = world;
   const isOnlyOne = model.deletedVmsNamed(backup.vmName).length === 1 &&
     model.lastNames.get(backup.vm) === backup.vmName;
-  await world.runWorkflow(`backup restore ${isOnlyOne ? backup.vmName : backup.vm} ${backup.name}`);
+  await world.runWorkflow(`backup restore ${isOnlyOne ? backup.vmName : backup.vm} ${backup.name} --yes`);
   const vm = await world.adopt(backup.vmName, stateOf(backup));
   assert.equal(vm.uuid, backup.vm);
   return vm;

@@ -264,7 +264,7 @@ Deno.test("a certificate is registered once, until its own end at most, and only
     kind: "user",
     name: "ada",
     role: "operator",
-    scope: { name: "web*", limits: { vms: 1 } },
+    scope: { name: "web*", limits: { vms: 1 }, private: true, networks: [], firewalls: [] },
     login: { token: made.id },
   });
   const unfit = [

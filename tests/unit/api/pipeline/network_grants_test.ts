@@ -209,7 +209,10 @@ Deno.test("a team uses what it is granted", async (t) => {
         claim: "groups",
         roles: { viewer: [], operator: [], admin: ["ops"] },
       });
-      const group = { role: "operator", scope: { name: "dev*", networks: ["own"] } };
+      const group = {
+        role: "operator",
+        scope: { name: "dev*", networks: ["own"], private: true, firewalls: [] },
+      };
       await admin.does("PUT /oidc/groups/dev", group);
       await team("plain", { name: "plain*", networks: [] });
       const { limited, oidc } = JSON.parse(

@@ -165,7 +165,11 @@ Deno.test("signing in", async (t) => {
     await host.call("PUT", "/oidc", issuer.settings);
     await using other = await hosts.open({ clock });
     await other.access.refresh();
-    assert.deepEqual(other.access.oidc?.groups, [{ name: "/blue", ...body }]);
+    assert.deepEqual(other.access.oidc?.groups, [{
+      name: "/blue",
+      ...body,
+      scope: { ...body.scope, private: true, networks: [], firewalls: [] },
+    }]);
     const session = cookieOf(await sso({ groups: ["staff", "/blue"] }));
     const create = async (name: string) =>
       (await send("POST /vms", session, {

@@ -124,8 +124,14 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
   await using host = await SecuredDaemon.start();
   using client = Deno.createHttpClient({ caCerts: [host.authority.certificate] });
   const admin = userOf(host.url, client, await host.createToken("root", "admin"));
+  // These scopes see all VMs, so that the guards refuse them, and not the privacy filter.
   const team = async (name: string, scope: VmScope) => {
-    const request = { name, role: "operator", expires: Date.now() + 3_600_000, scope };
+    const request = {
+      name,
+      role: "operator",
+      expires: Date.now() + 3_600_000,
+      scope: { ...scope, private: false },
+    };
     return userOf(host.url, client, (await admin.does("POST /tokens", request)).token);
   };
   const restoring = async (vm: string) => {
@@ -466,7 +472,11 @@ Deno.test("a scoped token reaches only data that it made, that its VMs had, or t
   await t.step("VMs get the token's field, and its quota counts real sizes", async () => {
     const scope = { custom: { name: "team", value: "green" }, limits: { disk: 20 } };
     const green = await team("green", scope);
-    assert.deepEqual(await green.does("GET /whoami"), { name: "green", role: "operator", scope });
+    assert.deepEqual(await green.does("GET /whoami"), {
+      name: "green",
+      role: "operator",
+      scope: { ...scope, networks: [], firewalls: [] },
+    });
     const vm = await green.does("POST /vms", defined("green", disk(file("a"), NEW)));
     const swapped = defined("green", disk(file("b"), NEW)),
       overQuota = /8 MiB requested, 4 MiB of 20 MiB left/;

@@ -41,7 +41,7 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
   const request = { name: "blue", role: "operator", expires: Date.now() + HOUR_MS };
   const { token } = await (await call("POST", "/tokens", {
     ...request,
-    scope: { name: "web*", custom: BLUE },
+    scope: { name: "web*", custom: BLUE, private: false },
   })).json();
   const asUser = async (method: string, path: string, body?: unknown) => {
     const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json" };
@@ -95,7 +95,7 @@ Deno.test("a user whose token is for certain VMs can change only these, and sees
   assert.equal((await asUser("GET", `/vms/${others}`)).status, 200);
 
   const { items: [listed] } = await (await call("GET", "/tokens")).json();
-  assert.deepEqual(listed.scope, { name: "web*", custom: BLUE });
+  assert.deepEqual(listed.scope, { name: "web*", custom: BLUE, networks: [], firewalls: [] });
   for (
     const wrong of [{ role: "admin", scope: { name: "a" } }, { scope: {} }, { scope: { host: "virt1" } }]
   ) {

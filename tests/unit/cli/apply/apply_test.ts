@@ -75,10 +75,10 @@ Deno.test("apply and export", async (t) => {
         /a.yaml:10: vm\/typo: state must be running or stopped/,
         /a.yaml:12: vm\/fine is declared twice; see a.yaml:1$/m,
         /a.yaml:17: kind must be stack, /,
-        /a.yaml:24: backup-job\/j: parallel /,
-        /a.yaml:30: vm\/lost: disks\[1\]/,
-        /a.yaml:34: image\/debian: from .* cannot be changed/,
-        /a.yaml:36: preset\/p: --memory/,
+        /a.yaml:25: backup-job\/j: parallel /,
+        /a.yaml:31: vm\/lost: disks\[1\]/,
+        /a.yaml:35: image\/debian: from .* cannot be changed/,
+        /a.yaml:37: preset\/p: --memory/,
         /vm\/m2: MAC address \S+ is also used by m1/,
       ]
     ) assert.match(stderr, mistake);
@@ -169,7 +169,7 @@ Deno.test("apply and export", async (t) => {
   });
 
   await t.step("a team applies within its scope, and a viewer finds drift", async () => {
-    await signIn("blue", "operator -l custom.team=blue");
+    await signIn("blue", "operator -l custom.team=blue --no-private");
     await signIn("watch", "viewer");
     const files = [stack("blue"), vm("mine", "custom: {x: y}")];
     await apply(files, "--profile watch --dry-run", 2);

@@ -25,7 +25,7 @@ Deno.test("rebuilding VMs", async (t) => {
   const node = vm("node", `user_data_file: ${file}`);
   await signIn("viewer", "viewer");
   await signIn("blue", "operator --tag team=blue --max-disk 12MiB --private");
-  await signIn("red", "operator --tag team=red");
+  await signIn("red", "operator --tag team=red --no-private");
 
   await t.step("user-data converges, and a change is found without being shown", async () => {
     assert.equal(await converge([node]), "create vm/node");

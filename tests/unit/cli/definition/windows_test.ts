@@ -44,7 +44,7 @@ function updated(xml: string, flags: DefinitionFlags): string {
 
 Deno.test("windows11 is the same VM by flags, a file, a preset and the API", async () => {
   assert.deepEqual(hardware(WIN), [2, 4096, Firmware.uefi, true, true, DiskBus.sata, 65536, NetModel.e1000e]);
-  assert.deepEqual([WIN.genid, PLAIN.genid], ["auto", ""]);
+  assert.deepEqual([WIN.genid, PLAIN.genid], ["auto", "auto"]);
   assert.deepEqual(readDefinition(FILE, ""), WIN);
   assert.deepEqual(
     hardware(readDefinition({ ...FILE, os: "other" }, "", { os: "windows11" })),

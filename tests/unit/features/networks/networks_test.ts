@@ -127,7 +127,8 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
   });
 
   await step("a scoped token uses only the networks given to it", async () => {
-    const [token = ""] = /vx\w_\S+/.exec(await virtx("token create blue --role operator --vms blue*")) ?? [];
+    const [token = ""] =
+      /vx\w_\S+/.exec(await virtx("token create blue --role operator --vms blue* --no-private")) ?? [];
     const blue = { VIRTX_CONFIG: host.root.at("config.toml"), VIRTX_PROFILE: "blue" };
     await Deno.writeTextFile(blue.VIRTX_CONFIG, `[profiles.blue]\nservers = ["${host.url}"]\n`);
     await Deno.mkdir(host.root.at("credentials"));

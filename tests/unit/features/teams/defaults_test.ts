@@ -84,7 +84,7 @@ Deno.test("reportOpenScopes warns once of each kind, until the scopes are closed
   };
   assert.match(
     reasons({}, { private: true }, { private: true, networks: [] }),
-    /^warning: team "t0" and team "t1" can connect VMs to every bridge.*\nwarning: team "t0" can read the def/,
+    /^warning: team "t0", team "t1" can connect VMs to every bridge.*\nwarning: team "t0" can read the def/,
   );
   assert.equal(reasons({ networks: [], firewalls: [] }), "");
 });

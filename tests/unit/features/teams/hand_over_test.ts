@@ -121,7 +121,8 @@ Deno.test("a VM's owner owns all of its data", async (t) => {
   await step("an undelete keeps the former team's ISO, and a restore keeps the owner", async () => {
     await heir.does(`POST /trash/${(await heir.names("/trash", "id")).at(-1)}/restore`);
     await heir.does(`DELETE /vms/${app}`, { deletestorage: true });
-    await admin.does(`POST /vms/${app}/backups/restore`, { backup });
+    const { plan } = await admin.does(`POST /vms/${app}/backups/restore?dry_run=true`, { backup });
+    await admin.does(`POST /vms/${app}/backups/restore`, { backup, plan });
     assert.deepEqual(await teamOf(app), ["new"]);
   });
 

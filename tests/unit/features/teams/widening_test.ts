@@ -19,18 +19,18 @@ Deno.test("a change that widens rights says so", async (t) => {
 
   await step("apply refuses a key without a value where its absence means all", async () => {
     assert.equal((await apply(red)).code, 0);
-    const commented = await apply(red.replace("    -", "#    -"));
-    assert.match(commented.stderr, /access.yaml:4: team\/red: scope.networks has no value; .* \[\] for none/);
+    assert.equal((await apply(red.replace("    -", "#    -"))).code, 0);
+    assert.deepEqual((await admin.does("GET /teams/red")).scope.networks, []);
+    assert.equal((await apply(red, "--yes")).code, 0);
     assert.deepEqual((await admin.does("GET /teams/red")).scope.networks, ["bridge=br0,vlan=20"]);
     const user = "kind: user, role: operator";
-    const scopes = ["name", "custom", "hosts", "private", "networks", "firewalls", "limits"];
+    const scopes = ["name", "custom", "hosts", "limits"];
     const empty = [
       ["kind: team, scope: VALUE", "scope"],
       ...scopes.map((key) => [`kind: team, scope: {${key}: VALUE}`, `scope.${key}`]),
       ["kind: team, scope: {limits: {memory: VALUE}}", "scope.limits.memory"],
       [`${user}, team: VALUE`, "team"],
       [`${user}, scope: VALUE`, "scope"],
-      [`${user}, scope: {name: a, networks: VALUE}`, "scope.networks"],
       ["kind: backup-job, selector: all, only: VALUE", "only"],
       ["kind: snapshot-job, selector: all, only: VALUE", "only"],
       ["kind: firewall, out: VALUE", "out"],
@@ -64,20 +64,15 @@ Deno.test("a change that widens rights says so", async (t) => {
   });
 
   await step("the CLI, a dry run of apply and its run name the effect once", async () => {
-    assert.match((await virtx("team update red --reset-scope")).stderr, EVERY_BRIDGE);
+    const open = 'kind: team\nname: red\nscope: {networks: ["*"]}\n';
+    assert.match((await virtx("team update red --net any")).stderr, EVERY_BRIDGE);
     assert.doesNotMatch((await apply(red)).stderr, /effect:/);
-    assert.match((await apply("kind: team\nname: red\n", "--dry-run")).stderr, EVERY_BRIDGE);
-    assert.equal((await apply("kind: team\nname: red\n")).stderr.split(EVERY_BRIDGE).length, 2);
+    assert.match((await apply(open, "--dry-run")).stderr, EVERY_BRIDGE);
+    assert.equal((await apply(open)).stderr.split(EVERY_BRIDGE).length, 2);
     await virtx("token create ci --role operator --team red");
     const [{ effects }] = JSON.parse((await virtx("token update ci --reset-scope -o json")).stdout);
-    assert.deepEqual(effects, [{
-      change: "widens",
-      kind: "vms",
-      name: "",
-      holder: "token:ci",
-      vms: [],
-      vmcount: 0,
-    }]);
+    const widening = { change: "widens", name: "", holder: "token:ci", vms: [], vmcount: 0 };
+    assert.deepEqual(effects, ["view", "vms", "firewall-group"].map((kind) => ({ ...widening, kind })));
     assert.match(
       (await virtx("network create lan --user team:red")).stderr,
       /"red" may connect VMs to "lan"/,

@@ -96,7 +96,9 @@ Deno.test("deletion protection", async (t) => {
     );
     assert.match((await apply([stack("s"), vm("b")], "--prune --yes --force-after 1s", 64)).stderr, REFUSAL);
     assert.equal(await names("vm list -l state=running"), "a test");
-    assert.equal(await converge([stack("s"), vm("a", running), vm("b")]), "update vm/a");
+    const unprotected = [stack("s"), vm("a", running), vm("b")];
+    assert.match((await apply(unprotected, "", 64)).stderr, /Remove the deletion protection/);
+    assert.equal(await converge(unprotected, "--yes"), "update vm/a");
     assert.equal(await converge([stack("s"), vm("b")], "--prune --yes --force-after 1s"), "delete vm/a");
   });
 });

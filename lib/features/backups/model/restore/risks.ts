@@ -2,6 +2,7 @@
 /** What a restore would lose or endanger, so that its caller has to accept it. */
 import type { Backup } from "../../../../model/storage/backup.ts";
 import type { DiskChoice } from "./plan.ts";
+import { type Message, msg } from "../../../../model/message.ts";
 
 export type RestoreKind = "in place" | "as itself" | "copy";
 
@@ -20,7 +21,7 @@ export function riskOfTwins(
 }
 
 /** @param entry the ID of the entry that has the deleted VM */
-export function newerInTrash(backup: Pick<Backup, "name">, entry: string): string {
-  return `the trash has the VM as it was deleted, which is newer than backup ${backup.name}; ` +
-    `to get that back, run virtx trash restore ${entry}`;
+export function newerInTrash(backup: Pick<Backup, "name">, entry: string): Message {
+  return msg`the trash has the VM as it was deleted, which is newer than backup ${backup.name}; to get that
+    back, run [virtx trash restore ${entry}]`;
 }

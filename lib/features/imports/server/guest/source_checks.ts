@@ -13,6 +13,8 @@ import { deviceText } from "../../../../vm/foreign/losses.ts";
 import { remainingObstacles, sourceObstacles } from "../../../../vm/foreign/obstacles.ts";
 import { importedName } from "../../../../vm/foreign/proposal.ts";
 import type { GuestImport, ImportRequest } from "../../../../vm/interfaces/hooks.ts";
+import { fieldIssue } from "../../../../model/error.ts";
+import { safe } from "../../../../model/message.ts";
 
 /**
  * @param original undefined if it is unknown which of several VMs is meant
@@ -38,7 +40,8 @@ export async function checkSource(
   const devices = original?.facts?.hostDevices ?? [];
   const matches = devices.length > 0 ? matchDevices(devices, await (await equipment.mappings()).list()) : [];
   return {
-    obstacles: messages.map((message) => ({ code: "conflict", field: "ova", message })),
+    // They only describe the source, which a team has uploaded itself.
+    obstacles: messages.map((message) => ({ code: "conflict", ...fieldIssue("ova", safe(message)) })),
     warnings: matches.filter(({ mapping }) => !def.mappings?.includes(mapping)).map((
       { device, mapping },
     ) => ({

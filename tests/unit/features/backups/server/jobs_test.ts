@@ -18,6 +18,7 @@ Deno.test("jobs and a VM's own schedule run when due, and each prunes only its o
   const web = await site.create("web", [
     { name: "virtx.backup-every", value: "3d" },
     { name: "virtx.backup-keep", value: "1" },
+    { name: "virtx.backup-pool", value: "/vms" },
   ]);
   const left = await site.create("left");
   await site.backups.take(web, { pool: "/vms", full: false, exclude: [], deadline: 1 });

@@ -39,7 +39,7 @@ Deno.test("a restore works at a site that lacks the VM's networks", async (t) =>
   });
 
   await t.step("by mapping them, as the deleted VM and in place", async () => {
-    await must("backup restore web --net from=lan,network=default");
+    await must("backup restore web --yes --net from=lan,network=default");
     await must("backup restore web --yes --net from=gone0,network=default");
     assert.deepEqual(
       (await netsOf("web")).map(({ network, mac }) => [network, mac]),

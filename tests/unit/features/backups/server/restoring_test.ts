@@ -156,7 +156,7 @@ Deno.test("restores on bad days", async (t) => {
       (await virtx("backup restore web --net from=br7,bridge=x")).stderr,
       /one of \["br0","br1"\]/,
     );
-    const said = await must("backup restore web --net from=br0,bridge=new --remove-net br1");
+    const said = await must("backup restore web --net from=br0,bridge=new --remove-net br1 --yes");
     assert.match(said, /cd.iso is left out[^]*shared.raw is left out/);
     assert.doesNotMatch(said, /not restored/);
     const { uuid, def } = await get();

@@ -1,0 +1,11 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+import { disksIn } from "./devices/disks.ts";
+import { foreignBases } from "./devices/layers.ts";
+import { sourcePath } from "./parse_devices.ts";
+
+/** The {@link foreignBases} of a VM's disk. Most VMs have none, and their XML is not parsed. */
+export function foreignBasesOf(xml: string, path: string): readonly string[] {
+  if (!/<backingStore\s/.test(xml)) return [];
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path);
+  return disk === undefined ? [] : foreignBases(disk);
+}
