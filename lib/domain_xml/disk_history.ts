@@ -6,22 +6,16 @@ import { withUnrecordedPaths } from "../model/definition/former_paths.ts";
 import { allDisks, type Disk, type FormerPath, isWritten, type Vmdef } from "../model/vm.ts";
 import { readMark, withMark } from "./marks.ts";
 import { parseDomainXml } from "./parse.ts";
-import { foreignBasesOf } from "./foreign_bases.ts";
-import { isSameData } from "../std/json.ts";
 
 /** A disk that is restored every night must not grow the definition. Its first path always stays. */
 const PATHS_PER_DISK = 16;
 
-/** The former paths of the disks that a VM has now, and the files on which other tools have put them. */
+/** The former paths of the disks that a VM has now, oldest first. */
 export function formerDiskPaths(xml: string | undefined, def: Vmdef): readonly FormerPath[] {
   const disks = allDisks(def);
-  const recorded = withUnrecordedPaths(def, readHistory(xml)).filter((former) =>
+  return withUnrecordedPaths(def, readHistory(xml)).filter((former) =>
     disks.some(({ id, path }) => id === former.id && path !== former.path)
   );
-  const bases = disks.filter(isWritten).flatMap(({ id, path }) =>
-    id === undefined ? [] : foreignBasesOf(xml ?? "", path).map((base) => ({ id, path: base }))
-  );
-  return [...recorded, ...bases.filter((base) => !recorded.some((former) => isSameData(former, base)))];
 }
 
 /** Gives a VM's definition the history in an earlier one, and the paths that its disks have left since. */

@@ -7,7 +7,7 @@ import { outline, showDomain } from "../domain_xml/show.ts";
 import type { HostMonitor, LocalDomain } from "../host/monitor.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";
-import { allDisks, type Disk, type Vm, type Vmdef } from "../model/vm.ts";
+import { allDisks, type Disk, type FormerPath, isWritten, type Vm, type Vmdef } from "../model/vm.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Storage } from "../storage/host/storage.ts";
 import { ruleFor } from "./guest/io_pause_rule.ts";
@@ -27,12 +27,14 @@ import type { Inventory } from "../cluster/inventory/inventory.ts";
 import { formerDiskPaths } from "../domain_xml/disk_history.ts";
 import type { VmQueue } from "./queue/queue.ts";
 import type { Clock } from "../std/clock.ts";
+import { isSameData } from "../std/json.ts";
+import { overlaidFiles } from "./changes/overlaid_files.ts";
 
 /** Dependencies of {@link VmDetails}. */
 export interface VmDetailsOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "disks" | "iscsi" | "tpm">;
+  readonly storage: Pick<Storage, "disks" | "iscsi" | "reach" | "tpm">;
   readonly inventory: Pick<Inventory, "vm">;
   readonly registry: Pick<Registry, "of">;
   readonly vms: LocalVms;
@@ -47,6 +49,8 @@ export interface VmDetailsOptions {
 
 /** How long an answer waits for the sizes of the images. */
 const SIZE_TIMEOUT_MS = 1_000;
+/** The same for their backing files. It adds to that while the storage hangs. */
+const BASES_TIMEOUT_MS = 500;
 
 /** Describes one VM of this host in full. */
 export class VmDetails {
@@ -75,13 +79,13 @@ export class VmDetails {
     const flaw = domain.xml === undefined ? this.#whyUntold(uuid) : domain.flaw;
     const name = domain.xml === undefined ? undefined : libvirtName(domain.xml);
     const machine = machineInXml(domain.xml);
-    const formerPaths = flaw === undefined ? formerDiskPaths(domain.xml, def) : [];
     const pause = monitor.ioPauses.get(uuid), lastend = this.#o.ends?.of(uuid);
     const [guard, pending, sized] = await Promise.all([
       this.#o.guestLeases.guardOf(domain),
       this.#o.pending.of(domain),
       withMeasuredSizes(def, domain.xml, this.#o),
     ]);
+    const formerPaths = flaw === undefined ? await this.#formerPaths(domain.xml, sized) : [];
     // A guest keeps its accelerator until it ends.
     const emulated = isEmulated(domain.xml) !== (pending ?? []).some(({ field }) => field === "emulated");
     const waiting = this.#o.queue.waitingWork(uuid, this.#o.clock());
@@ -107,6 +111,19 @@ export class VmDetails {
       stats: { ...domain.stats, oplog: { items: operations } },
       ts: domain.ts,
     };
+  }
+
+  /** Only a disk that could not be measured may be another tool's overlay. */
+  async #formerPaths(xml: string | undefined, sized: Vmdef): Promise<readonly FormerPath[]> {
+    const { storage, log } = this.#o;
+    const paths = [...formerDiskPaths(xml, sized)];
+    const unmeasured = allDisks(sized).filter((disk) => isWritten(disk) && disk.size === 0);
+    if (xml === undefined || unmeasured.length === 0) return paths;
+    const looked = overlaidFiles(storage.reach, xml, unmeasured).then((bases) => {
+      paths.push(...bases.filter((base) => !paths.some((known) => isSameData(known, base))));
+    }).catch((error) => logFailure(log, "debug", "cannot read the backing files of a disk", error));
+    await settlesWithin(BASES_TIMEOUT_MS, looked);
+    return [...paths];
   }
 
   /** Why libvirt does not return a definition, as far as is known without asking it. */

@@ -17,6 +17,7 @@ Deno.test("a disk stays the same disk under an external snapshot", async (t) => 
     ["new", "unmanaged", "top.qcow2"],
   ] as const;
 
+  // libvirt only lists the backing file after a snapshot of a running guest, as in the last case.
   for (const [name, man, file] of cases) {
     await t.step(`${man}, with the overlay ${file}`, async () => {
       const base = `/vms/ds/${name}/os.qcow2`;
@@ -29,7 +30,9 @@ Deno.test("a disk stays the same disk under an external snapshot", async (t) => 
       const present = `$(virsh -q domblklist ${uuid} | awk '{ print $2 }')`;
       await cli.must(`virtx vm export ${name} >/tmp/old.yaml; virtx vm backup ${name}
         target=$(virsh -q domblklist ${uuid} | awk '{ print $1 }')
+        ${file === "top.qcow2" ? `virtx vm start ${name}` : ""}
         virsh snapshot-create-as ${uuid} snap1 --disk-only --diskspec $target,file=${overlay}
+        virtx vm kill ${name} --yes
         qemu-io -f qcow2 -c 'write -P 2 0 4k' ${overlay}`);
       await cli.shows(`virtx vm export ${name}`, new RegExp(file));
 
@@ -38,7 +41,7 @@ Deno.test("a disk stays the same disk under an external snapshot", async (t) => 
       assert.equal((await cli.must(`echo ${present}`)).trim(), overlay);
       assert.match(await refusal(`vm update ${name} --disk ${base}`), /backing file of its disk/);
       for (const line of [`vm backup ${name}`, `vm clone ${name} copy`, `snapshot create ${name} one`]) {
-        assert.match(await refusal(line), /virsh\s+snapshot-delete/, line);
+        assert.match(await refusal(line), /virsh\s+blockcommit/, line);
       }
 
       await virtx(`backup restore ${name} --yes`);

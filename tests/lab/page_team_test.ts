@@ -27,7 +27,7 @@ Deno.test("a team does a day's work with a scoped token, and reaches nothing of 
     };
   };
   await admin.must("virtx vm create --name red --memory 64MiB --disk size=8MiB --host virt2");
-  const team = await login("green", "--custom team=green --max-disk 200MiB");
+  const team = await login("green", "--custom team=green --max-disk 200MiB --net bridge=br0 --no-private");
 
   await step("the web UI creates a VM with the team's field, and has no actions for other VMs", async () => {
     const page = await lab.visit(1);

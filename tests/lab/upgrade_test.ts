@@ -68,11 +68,8 @@ Deno.test(`a cluster of ${PREVIOUS_RELEASE.version} is upgraded host by host, an
       "virtx vm update tuned --description kept && virtx snapshot delete tuned one --yes && has tuned 0 4",
       "virtx vm migrate tuned --host virt1",
     );
-    // Only windows11 gets a generation ID from the start. The release has taken nothing else away.
-    assert.equal(
-      await one.must("virtx vm modernize tuned"),
-      "tuned: done: add a generation ID, by which Windows notices a revert or a restore\n",
-    );
+    // The release has taken nothing away.
+    assert.equal(await one.must("virtx vm modernize tuned"), "tuned: up to date\n");
     assert.doesNotMatch(await one.must("virtx vm export tuned"), /queues/);
   });
 
@@ -96,7 +93,7 @@ Deno.test(`a cluster of ${PREVIOUS_RELEASE.version} is upgraded host by host, an
       ask("/vms", {
         vmdef: { ...SMALL_VMDEF, name, osdisk: diskAt(`/vms/ds/${name}.qcow2`, { size: 1 }) },
       });
-    assert.equal(await ask(`/vms/${upgrade.guestUuid}/snapshots`, { name: "foreign" }), 403);
+    assert.equal(await ask(`/vms/${upgrade.guestUuid}/snapshots`, { name: "foreign" }), 404);
     assert.deepEqual([await createAsMember("green1"), await createAsMember("green2")], [201, 403]);
     await cluster.agreed();
     assert.match(await one.must("virtx quota --of-team green"), /1 of 1/);

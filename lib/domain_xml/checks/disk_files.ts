@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the XML of a VM says about the file of one disk. */
-import { diskRef, inNetworkPool, isHostFile } from "../../model/storage/disk_ref.ts";
+import { diskRef, hasForeignExtension, inNetworkPool, isHostFile } from "../../model/storage/disk_ref.ts";
 import { isWritten } from "../../model/vm.ts";
 import { disksIn, targetOf } from "../devices/disks.ts";
 import { ownNetworkPath } from "../network_volumes.ts";
@@ -10,7 +10,8 @@ import { attribute, child, descend, element, printXml } from "../xml/element.ts"
 import { fileIn, foreignBases, layerElements, rootElement } from "../devices/layers.ts";
 import { sourcePath } from "../parse_devices.ts";
 import { isVolume } from "../../model/storage/volume.ts";
-import { MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
+import { IF_OVERLAY, MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
+import { foreignBasesOf } from "../foreign_bases.ts";
 
 /**
  * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
@@ -31,7 +32,9 @@ export function plainImageProblem(xml: string, path: string): string | undefined
       ? format !== "raw"
       : !isHostFile(path) && !path.endsWith(`.${format}`)
   ) {
-    return `is read as ${format}, which is not what its name says`;
+    return `is read as ${format}, which is not what its name says${
+      format === "qcow2" ? `; ${IF_OVERLAY}` : ""
+    }`;
   }
   const source = child(disk, "source");
   if (child(disk, "shareable")) return "is shared with other VMs";
@@ -51,6 +54,12 @@ export function isEncrypted(xml: string, path: string): boolean {
     if (child(at, "encryption") ?? descend(at, "source", "encryption")) return true;
   }
   return false;
+}
+
+/** Whether the XML shows that another tool has made a disk an overlay: by its backing file, or by its name. */
+export function isForeignOverlay(xml: string, path: string): boolean {
+  return diskRef(path).inFilePool && formatOf(xml, path) === "qcow2" && !isEncrypted(xml, path) &&
+    (hasForeignExtension(path) || foreignBasesOf(xml, path).length > 0);
 }
 
 /** How libvirt reads a disk: its file and format, then those of the backing files that it lists. */

@@ -122,6 +122,11 @@ export function formatAt(path: string): "qcow2" | "raw" {
   return path.endsWith(".qcow2") && !needsLease(path) ? "qcow2" : "raw";
 }
 
+/** Whether a file in a pool has a name that only other tools give a disk, such as `os.snap1`. */
+export function hasForeignExtension(path: string): boolean {
+  return diskRef(path).inFilePool && !/\.(qcow2|raw|iso)$/.test(path);
+}
+
 /** Whether it is a network pool or a volume in one. Its driver then has the parts of NativeDisks. */
 export function inNetworkPool(path: string): boolean {
   const { medium, identity } = TRAITS[kindOf(path)];

@@ -1,6 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The rules for new disks that are copies of other disks. */
-import { declaredChain, plainImageProblem, poolVolume } from "../../domain_xml/checks/disk_files.ts";
+import {
+  declaredChain,
+  isForeignOverlay,
+  plainImageProblem,
+  poolVolume,
+} from "../../domain_xml/checks/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef, isHostFile } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
@@ -14,7 +19,6 @@ import type { Storage } from "../../storage/host/storage.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
 import { DiskPaths } from "../ownership/disk_paths.ts";
 import { measureStreamed, movedStream } from "./streamed_disks.ts";
-import { foreignBasesOf } from "../../domain_xml/foreign_bases.ts";
 
 /** The paths of the disks that a request copies. */
 export function sourcesOf(def: Vmdef): readonly string[] {
@@ -40,7 +44,7 @@ export function sourceObstacles(
   };
   return namedDisks(def).flatMap(([field, { source, backup }]) => {
     if (source === undefined) return [];
-    const replacesOverlay = backup !== undefined && foreignBasesOf(xml ?? "", source).length > 0;
+    const replacesOverlay = backup !== undefined && xml !== undefined && isForeignOverlay(xml, source);
     const problem = replacesOverlay ? undefined : problemOf(source);
     if (problem === undefined) return [];
     return [{

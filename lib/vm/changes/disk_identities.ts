@@ -6,7 +6,7 @@
  */
 import { formerDiskPaths } from "../../domain_xml/disk_history.ts";
 import { isAnotherTeam } from "../../model/access/teams.ts";
-import { withPresentPaths } from "../../model/definition/former_paths.ts";
+import { disksFormerlyAt, withPresentPaths } from "../../model/definition/former_paths.ts";
 import type { RecordedDisk } from "../../model/definition/identity.ts";
 import { awaitsKeptDisk, handOver, handoverNotes } from "../../model/definition/kept_disks.ts";
 import { pairKeptDisks } from "../../model/definition/kept_pairing.ts";
@@ -17,6 +17,8 @@ import { parseBackupId, restoredFrom } from "../../model/storage/backup.ts";
 import {
   allDisks,
   type Disk,
+  type FormerPath,
+  isCopy,
   isProvisioned,
   isWritten,
   namedDisks,
@@ -30,12 +32,12 @@ import type { Storage } from "../../storage/host/storage.ts";
 import { storedVmdef } from "../../storage/stored_vmdef.ts";
 import type { LastOwners } from "../ownership/last_owners.ts";
 import type { DefinitionObstacle } from "./obstacles.ts";
-import { foreignBasesOf } from "../../domain_xml/foreign_bases.ts";
+import { overlaidFiles } from "./overlaid_files.ts";
 import { MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
 
 /** Dependencies of {@link identifyDisks}. */
 export interface DiskIdentityOptions {
-  readonly storage: Pick<Storage, "backups">;
+  readonly storage: Pick<Storage, "backups" | "reach">;
   readonly lastOwners?: Pick<LastOwners, "here" | "keptDisks" | "teamsOf"> | undefined;
 }
 
@@ -81,6 +83,8 @@ class Identification {
   readonly #obstacles: DefinitionObstacle[] = [];
   /** The paths of the files that may be newer than a restored disk. */
   readonly #newerFiles = new Set<string>();
+  /** See {@link overlaidFiles}. They are only read if the request attaches an existing file. */
+  #bases: readonly FormerPath[] = [];
 
   constructor(options: DiskIdentityOptions, request: DiskIdentityRequest) {
     this.#o = options;
@@ -90,6 +94,13 @@ class Identification {
   }
 
   async run(): Promise<IdentifiedDisks> {
+    const { present, def: requested } = this.#request;
+    const attaches = allDisks(requested).some((disk) =>
+      isWritten(disk) && this.#isNew(disk) && !isCopy(disk)
+    );
+    if (attaches && present?.xml) {
+      this.#bases = await overlaidFiles(this.#o.storage.reach, present.xml, this.#old);
+    }
     const def = await this.#withOwnKeptDisks(this.#withPresentPaths());
     const [osdisk = def.osdisk, ...disks] = await Array.fromAsync(
       namedDisks(def),
@@ -114,7 +125,10 @@ class Identification {
   #withPresentPaths(): Vmdef {
     const { def, present, goesBack } = this.#request;
     if (present === undefined || goesBack) return def;
-    const resolved = withPresentPaths(def, present.def, formerDiskPaths(present.xml, present.def));
+    const resolved = withPresentPaths(def, present.def, [
+      ...formerDiskPaths(present.xml, present.def),
+      ...this.#bases,
+    ]);
     this.#notes.push(...resolved.notes);
     return resolved.def;
   }
@@ -159,8 +173,7 @@ class Identification {
 
   /** The file lacks all writes since its overlay was made, and a write to it would corrupt that overlay. */
   #refuseOwnBase({ path }: Disk, field: string): void {
-    const xml = this.#request.present?.xml ?? "";
-    const overlay = this.#old.find((disk) => foreignBasesOf(xml, disk.path).includes(path));
+    const [overlay] = disksFormerlyAt(path, this.#old, this.#bases);
     if (overlay === undefined) return;
     const why = msg`"${mention.path(path)}" is the backing file of its disk "${mention.path(overlay.path)}",
       which has the newer data; ${safe(MERGE_OVERLAY)}`;

@@ -42,7 +42,10 @@ import { checkHardware } from "../changes/hardware_check.ts";
 
 /** Dependencies of {@link planCreate}. */
 export interface CreatePlanOptions extends CreateSourceOptions, DiskIdentityOptions {
-  readonly storage: CreateSourceOptions["storage"] & Pick<Storage, "disks" | "paths" | "pools">;
+  readonly storage:
+    & DiskIdentityOptions["storage"]
+    & CreateSourceOptions["storage"]
+    & Pick<Storage, "disks" | "paths" | "pools">;
   readonly registry: Registry;
   readonly associations: VmAssociations;
   readonly checker: DefinitionChecker;

@@ -14,7 +14,7 @@ import { withImpliedGenid } from "../../model/definition/generation_id.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { jobWarning } from "../../host/exposed_vms.ts";
-import { type Message, messageAt, msg, safe } from "../../model/message.ts";
+import { mention, type Message, messageAt, msg, safe } from "../../model/message.ts";
 import type { EditStep } from "../../model/live_edit.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { withBackupPool } from "../../model/storage/backup_pool.ts";
@@ -64,6 +64,7 @@ import { withIsolation, withoutIsolation } from "../../domain_xml/isolation.ts";
 import type { VmWork } from "../changes/work.ts";
 import { withSubstitutes } from "../../domain_xml/copies/substitutes.ts";
 import { checkHardware } from "../changes/hardware_check.ts";
+import { hasForeignExtension } from "../../model/storage/disk_ref.ts";
 
 /** Dependencies of {@link planUpdate}. */
 export interface UpdatePlanOptions
@@ -200,8 +201,12 @@ export async function planUpdate(
   }
 
   // The disks that it loses, and its snapshots.
+  // The trash cannot take these, and that must not prevent a restore.
+  const stranded = checked.plan.dropped.filter(({ path }) =>
+    source.replacesDisks && hasForeignExtension(path)
+  );
   const dropped = deletestorage
-    ? checked.plan.dropped.filter(({ path }) => !identified.kept.includes(path))
+    ? checked.plan.dropped.filter((disk) => !identified.kept.includes(disk.path) && !stranded.includes(disk))
     : [];
   if (dropped.length > 0) await o.holders.requireSole(uuid);
   const { remove, kept } = await planDiskRemoval(o, uuid, dropped, {
@@ -225,6 +230,9 @@ export async function planUpdate(
     : undefined;
   const strandsSnapshots = source.replacesDisks && (await o.hypervisor.kept(uuid)).snapshots;
   const diskWarnings = warningsAbout("vmdef.disks", [
+    ...stranded.map(({ path }) =>
+      msg`the former file "${mention.path(path)}" stays in place, with any backing file`
+    ),
     ...strandsSnapshots
       ? [
         msg`libvirt's own snapshots stay with the replaced files; forget them with virsh snapshot-delete --metadata`,

@@ -193,7 +193,7 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
 
       await tokenUser.goto("/ui/access/users");
       await button(tokenUser, "Invite user").click();
-      await tokenUser.getByRole("dialog").getByLabel("Name").fill("me");
+      await tokenUser.getByRole("dialog").getByLabel("Name", { exact: true }).fill("me");
       await button(tokenUser.getByRole("dialog"), "Invite").click();
       await button(tokenUser, "set up the account now").click();
       await sees(tokenUser, /signed in as program. If you go on, it signs in as me/);
