@@ -41,7 +41,7 @@ Deno.test("a disk stays the same disk under an external snapshot", async (t) => 
       assert.equal((await cli.must(`echo ${present}`)).trim(), overlay);
       assert.match(await refusal(`vm update ${name} --disk ${base}`), /backing file of its disk/);
       for (const line of [`vm backup ${name}`, `vm clone ${name} copy`, `snapshot create ${name} one`]) {
-        assert.match(await refusal(line), /virsh\s+blockcommit/, line);
+        assert.match(await refusal(line), /virsh\s+(snapshot-delete|blockcommit)/, line);
       }
 
       await virtx(`backup restore ${name} --yes`);

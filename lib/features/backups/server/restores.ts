@@ -355,7 +355,8 @@ function tellNotes(planned: RestorePlan, request: RestoreRequest, control?: Oper
 
 function verdictOf(planned: Planned, request: RestoreRequest, verdict: DefinitionVerdict): RestoreVerdict {
   const { vmdef, source, token, losses = [] } = planned;
-  const notes = [...losses, ...newNotes(planned, request).map(safe)].map((note) =>
+  const unaccepted = request.plan === undefined ? losses : [];
+  const notes = [...unaccepted, ...newNotes(planned, request).map(safe)].map((note) =>
     fieldIssue(NOTE_FIELD, note)
   );
   const warnings = [...notes, ...verdict.warnings];
