@@ -56,7 +56,7 @@ export function isEncrypted(xml: string, path: string): boolean {
   return false;
 }
 
-/** Whether the XML shows that another tool has made a disk an overlay: by its backing file, or by its name. */
+/** Whether a disk's backing file or its name shows that another tool has made it an overlay. */
 export function isForeignOverlay(xml: string, path: string): boolean {
   return diskRef(path).inFilePool && formatOf(xml, path) === "qcow2" && !isEncrypted(xml, path) &&
     (hasForeignExtension(path) || foreignBasesOf(xml, path).length > 0);

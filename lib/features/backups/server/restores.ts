@@ -261,7 +261,11 @@ export class Restores {
       verdictOn,
     );
     const losses = name === undefined ? await this.#newerCopies(source.backup) : [];
-    const token = tokenOf("0000", plan.vmdef, [name === undefined ? vm : "", ...losses].join());
+    const token = tokenOf(
+      "0000",
+      plan.vmdef,
+      [name === undefined ? vm : "", ...losses.map(({ text }) => text)].join(),
+    );
     const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };
     return { planned: confirmed({ ...plan, losses, source, token }, request), creation };
   }
