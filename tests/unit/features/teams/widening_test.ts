@@ -95,6 +95,7 @@ Deno.test("a change that widens rights says so", async (t) => {
       - {kind: user, name: lee, team: blue}
       - {kind: user, name: bob, role: operator, scope: {name: bob*, networks: [], firewalls: [web]}}`);
     assert.equal(code, 0, stderr);
-    assert.doesNotMatch(stderr, /effect:/);
+    // Only bob exists already, and has had no group.
+    assert.deepEqual(stderr.match(/effect:.*/g), ['effect: user "bob" may use the firewall groups web']);
   });
 });
