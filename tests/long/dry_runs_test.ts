@@ -188,7 +188,10 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
     const nic = { name: "br0", nettype: NetType.bridge, model: NetModel.virtio, mac: "" };
     const cases: [object, RegExp][] = [[{ nets: [{ ...nic, name: "br77" }] }, /there is no bridge "br77"/]];
     if ((await lab.host(1).exec(["cat", "/proc/sys/vm/overcommit_memory"])).trim() !== "1") {
-      cases.push([{ memory: { total: 2 ** 20, hp: false } }, /it needs 1 TiB of memory, but this host/]);
+      cases.push([
+        { memory: { total: 2 ** 20, hp: false } },
+        /not enough memory: 1 TiB needed|it needs 1 TiB of memory, but this host/,
+      ]);
     }
     if (parseInt(await lab.host(1).exec(["virsh", "--version"])) < 11) {
       cases.push([{ nets: [{ ...nic, vlan: 20 }] }, /a VLAN on the Linux bridge "br0" needs libvirt 11/]);

@@ -77,7 +77,8 @@ Deno.test("forms have defaults that do their job, and keep what they do not show
     await page.getByLabel("Start it afterwards").uncheck();
     await button(page, "Create VM").click();
     await sees(page, "shop2 was created");
-    const exported = (vm: string) => cli.must(`virtx vm export ${vm} | sed '/mac:/d; s/${vm}/VM/'`);
+    const exported = (vm: string) =>
+      cli.must(`virtx vm export ${vm} | sed '/mac:/d; /^genid:/d; s/${vm}/VM/'`);
     assert.equal(await exported("shop2"), await exported("shop1"));
   });
 

@@ -43,6 +43,7 @@ import { COPIES } from "../../../vm/queue/rules.ts";
 const GREETING_MS = 60_000;
 const PROBLEMS = [
   "remote_silent",
+  "nic_disconnected",
   "replica_differs",
   "replica_discarded",
   "replica_late",

@@ -23,7 +23,7 @@ Deno.test("a token reaches its guest on another host's overlay, and nothing else
   await startNativeGuest(two, "db", "bridge=br0", `${subnet}.90`);
   await startNativeGuest(two, "mail", "office", `${subnet}.91`);
   await one.must("virtx vm update web --custom team=blue");
-  const blue = await virtxWithToken(one, "blue", "--role operator --custom team=blue", "virt1");
+  const blue = await virtxWithToken(one, "blue", "--role operator --custom team=blue --no-private", "virt1");
   const digest = await one.must("head -c 4M /dev/urandom | tee data | sha256sum");
   const refused = async (line: string, why: RegExp): Promise<void> => {
     const { code, stdout, stderr } = await one.sh(`${line} </dev/null`);
