@@ -213,9 +213,10 @@ Deno.test("each use case meets each running work as the table says", async (t) =
     const { handle, ended } = begin(second, sender);
     let hasEnded = false;
     const ending = ended.finally(() => hasEnded = true);
-    // Brief waits for cleanups do not count.
+    // Brief waits for cleanups do not count. Work that will be refused also lets a cleanup end first.
     const isWaiting = async () =>
       (await handle.progress())?.waitsfor &&
+      !queue.list(vm).running.some(({ kind }) => kind === "cleanup") &&
       queue.list(vm).waiting.some(({ kind, waitsFor }) =>
         second.kinds.includes(kind) && waitsFor && first.includes(waitsFor.kind)
       );
