@@ -175,6 +175,8 @@ function edit({ id }: UserAccount): Offer {
 
 function reset(user: UserAccount): Offer {
   const isEnrolled = user.last_login !== undefined;
+  // The session can end before the answer arrives, and then the page no longer knows whose it was.
+  const isOwnAccount = isOwn(user);
   const run = (): void =>
     showForm({
       title: `Reset user ${user.name}?`,
@@ -195,12 +197,12 @@ function reset(user: UserAccount): Offer {
           keeps
             ? "The password and all sessions end."
             : "The password, the second factor and all sessions end.",
-          isOwn(user) ? "You set your account up again right away." : "You get a new invitation link.",
+          isOwnAccount ? "You set your account up again right away." : "You get a new invitation link.",
         ],
         done: "",
       }),
       // One's own session ends, which would close a dialog with the link.
-      after: ({ result }) => isOwn(user) ? go(linkOf(result)) : showInvitation(result),
+      after: ({ result }) => isOwnAccount ? go(linkOf(result)) : showInvitation(result),
     });
   return { label: "Reset", may: "admin", isDangerous: true, run };
 }
