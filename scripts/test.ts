@@ -37,7 +37,7 @@ async function main(): Promise<number> {
     print(USAGE);
     return 0;
   }
-  const options = parseOptions(Deno.args, { isCi: Boolean(Deno.env.get("CI")) });
+  const options = parseOptions(Deno.args);
   if (options.adopt !== undefined) {
     const measured = await readDurations(resolve(Deno.env.get("INIT_CWD") ?? ".", options.adopt));
     await updateDurations(fileURLToPath(DURATIONS_FILE), measured, readSourceTree(ROOT));

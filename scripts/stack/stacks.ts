@@ -29,14 +29,7 @@ export const STACKS: readonly Stack[] = [
     losesWrites: true,
   },
   { name: "trixie", title: "Debian 13", suite: "trixie", backports: [], runsEngineTests: true },
-  {
-    name: "sid",
-    title: "Debian unstable",
-    suite: "sid",
-    backports: [],
-    runsEngineTests: true,
-    isNewest: true,
-  },
+  { name: "sid", title: "Debian unstable", suite: "sid", backports: [], isNewest: true },
   {
     name: "modular",
     title: "Debian 13 in the shape of RHEL",

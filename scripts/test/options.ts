@@ -7,7 +7,7 @@ import { RELEASE_TESTS, type Tier } from "./tiers.ts";
 export const USAGE = `Usage: deno task test [PATH…] [OPTION…]
 
   PATH          a file or directory below tests/. By default the quick unit tests and the main labs
-  rest          the other unit and lab tests, and fresh if CI is set
+  rest          the other unit and lab tests
   release       what a release needs beyond CI, on one build and with a new seed
   stacks        the tests that depend the most on QEMU and libvirt, or PATH…, on four other Debians
   --stack NAME  only on this one: backports, trixie, sid or modular
@@ -45,7 +45,7 @@ export interface Options {
 }
 
 /** @throws Error if the arguments are wrong */
-export function parseOptions(args: readonly string[], { isCi }: { readonly isCi: boolean }): Options {
+export function parseOptions(args: readonly string[]): Options {
   const flag = { type: "boolean", default: false } as const;
   const { values: { stack: stackNames = [], adopt, seed, ...flags }, positionals: words } = parseArgs({
     args: [...args],
@@ -85,7 +85,7 @@ export function parseOptions(args: readonly string[], { isCi }: { readonly isCi:
   return {
     ...common,
     tier: tier ?? (flags.changed ? undefined : "default"),
-    selections: [{ paths: ["tests/unit", "tests/lab", ...isCi ? ["tests/fresh"] : []] }],
+    selections: [{ paths: ["tests/unit", "tests/lab"] }],
   };
 }
 

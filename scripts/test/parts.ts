@@ -40,7 +40,7 @@ const INSTALLING =
 
 /** Files that fail or crawl beside other work: they keep two cores busy, or have a limit for answer times. */
 const ALONE =
-  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|zfs)\/.*|stock\/(?!upgrade_test).*|lab\/soak_test\.ts|(long\/(crowd|trimming_guest)|platforms\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts))_test\.ts)$/;
+  /^tests\/((arm64|campaign|debians|kvm|san|selinux|soak|zfs)\/.*|stock\/(?!upgrade_test).*|(long\/(crowd|trimming_guest)|platforms\/(features\/ha\/ceph_fence|kernel_hosts|lvm_matrix|nfs_hosts))_test\.ts)$/;
 
 /** Directories of unit tests that are large, or that change or measure the process in which they run. */
 const APART =

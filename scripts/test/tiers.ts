@@ -37,22 +37,17 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
   "features/tunnels/path",
 ].map((name) => `tests/lab/${name}_test.ts`);
 
-/** The walks of CI that a release takes again, with its new seed. */
-const RESEEDED: readonly string[] = ["campaign", "data_model", "migration_faults"].map((name) =>
-  `tests/lab/${name}_test.ts`
-);
-
 /** What a release runs on this machine's own system. stack_tests.ts has what it runs on the stacks. */
 export const RELEASE_TESTS: readonly string[] = [
   "tests/long",
-  ...RESEEDED,
+  "tests/fresh",
   "tests/stock/upgrade_test.ts",
   "tests/soak",
 ];
 
 /** Whether a test gates neither a commit nor a release. */
 export function isPlatformTest(file: string): boolean {
-  return !/^tests\/(unit|lab|fresh|modular)\//.test(file) &&
+  return !/^tests\/(unit|lab|modular)\//.test(file) &&
     !RELEASE_TESTS.some((path) => file === path || file.startsWith(`${path}/`));
 }
 

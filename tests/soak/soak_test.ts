@@ -5,7 +5,7 @@ import { fullForm } from "./support/forms.ts";
 import { runSoak } from "./support/soak.ts";
 
 const MINUTES = walkLength("VIRTX_TEST_SOAK_MINUTES", { short: 5, long: 45 });
-/** These take a VM or its host away from work in progress. CI has two other faults. */
+/** These take a VM or its host away from work in progress. */
 const SHORT_FAULTS = "killed daemon|power cut|migration";
 const FAULTS = new RegExp(Deno.env.get("VIRTX_TEST_CASES") ?? (IS_LONG ? "" : SHORT_FAULTS));
 

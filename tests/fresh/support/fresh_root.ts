@@ -50,8 +50,7 @@ export async function inFreshRoot(options: FreshRootOptions, script: string): Pr
       ...(options.given === undefined ? [] : ["--with", options.given]),
       ...[options.suite, "sh", "-c", script],
     ],
-    // The build server's CI=true is not for the machine of a newcomer, who asks for no tests on a new Debian.
-    env: { CI: "", ...options.env },
+    env: { ...options.env },
     stdin: "null",
     stdout: "piped",
   }).spawn();

@@ -153,13 +153,11 @@ export function activitiesOf(scene: Scene): readonly Activity[] {
       dueAfter: every(VERIFY_MINUTES),
       graceMs: 3 * MINUTE_MS,
     },
-    ...form.isCluster
-      ? [{
-        title: "the drill of linux",
-        runs: operationsOf("linux", "BackupTest"),
-        dueAfter: every(DRILL_MINUTES),
-        graceMs: 5 * MINUTE_MS,
-      }]
-      : [],
+    {
+      title: "the drill of linux",
+      runs: operationsOf("linux", "BackupTest"),
+      dueAfter: every(DRILL_MINUTES),
+      graceMs: 5 * MINUTE_MS,
+    },
   ];
 }

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The two forms of the soak: the full one, and one of three minutes. */
+/** The settings of a soak. */
 
 export interface SoakVm {
   readonly name: string;
@@ -13,8 +13,6 @@ export interface Form {
   readonly minutes: number;
   /** The time at the start that has no fault. */
   readonly quietMinutes: number;
-  /** Whether the first site has a second host, leases, HA, rebalancing, and drills of a Linux guest. */
-  readonly isCluster: boolean;
   /** Those with the clock guest. Faults aim at `web`, and `big` gets the long backups. */
   readonly vms: readonly SoakVm[];
   /** More data on each disk. A vault rightly objects if most of a disk is overwritten during a cut link. */
@@ -27,8 +25,6 @@ export interface Form {
   readonly snapshotMinutes: number;
   /** Selects faults by their names. */
   readonly faults: RegExp;
-  /** Of the daemons' polling; 1 is real time. */
-  readonly timeScale: number;
   readonly pollSeconds: number;
 }
 
@@ -36,7 +32,6 @@ export function fullForm(minutes: number, faults: RegExp): Form {
   return {
     minutes,
     quietMinutes: minutes / 5,
-    isCluster: true,
     vms: [
       { name: "web", host: 1, restart: "ha" },
       { name: "db", host: 1, restart: "ha" },
@@ -51,22 +46,6 @@ export function fullForm(minutes: number, faults: RegExp): Form {
     replicaAgeMaxSeconds: 90,
     snapshotMinutes: 2,
     faults,
-    timeScale: 1,
     pollSeconds: 10,
   };
 }
-
-export const SHORT_FORM: Form = {
-  minutes: 3,
-  quietMinutes: 1.3,
-  isCluster: false,
-  vms: [{ name: "web", host: 1 }, { name: "big", host: 1 }],
-  fillerMiB: 0,
-  longBackupSeconds: 60,
-  replicationSeconds: 10,
-  replicaAgeMaxSeconds: 50,
-  snapshotMinutes: 1,
-  faults: /restart during|full pool/,
-  timeScale: 0.2,
-  pollSeconds: 5,
-};

@@ -113,7 +113,7 @@ async function onHosts(scene: Scene): Promise<readonly string[]> {
       `on virt${n}, the process`,
       await desk.must("cat /proc/[0-9]*/comm | grep -E '^(qemu|restic)' || true"),
     );
-    if (scene.form.isCluster) add(`on virt${n}, the lease`, (await heldLeases(desk.host)).join("\n"));
+    add(`on virt${n}, the lease`, (await heldLeases(desk.host)).join("\n"));
   }
   for await (const { name } of Deno.readDir(scene.restic.repository.at("locks"))) add("restic's lock", name);
   return left;

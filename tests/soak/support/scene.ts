@@ -48,13 +48,11 @@ export class Scene implements AsyncDisposable {
   static async up(form: Form): Promise<Scene> {
     await using starting = new AsyncDisposableStack();
     const sites = starting.use(
-      await TwoSites.up(form.isCluster ? 3 : 2, {
-        sanlock: form.isCluster,
-        timeScale: form.timeScale,
+      await TwoSites.up(3, {
+        sanlock: true,
         async beforeStart(host) {
           if (host.name === "virt2") return;
           starting.use(await mountPool(host));
-          if (!form.isCluster) return;
           await host.exec(["install", "-D", "/dev/stdin", "/etc/virtxd/virtxd.toml"], {
             stdin: CLUSTER_SETTINGS,
           });
@@ -77,7 +75,7 @@ export class Scene implements AsyncDisposable {
 
   /** The numbers of the hosts that run VMs. */
   get sourceHosts(): readonly number[] {
-    return this.form.isCluster ? [1, 3] : [1];
+    return [1, 3];
   }
 
   /** The names of the VMs with the clock guest. */
@@ -118,7 +116,7 @@ export class Scene implements AsyncDisposable {
   }
 
   async startJobs(): Promise<void> {
-    const { snapshotMinutes, isCluster } = this.form;
+    const { snapshotMinutes } = this.form;
     const all = this.names.map((name) => `--vm ${name}`).join(" ");
     const job = (name: string, minutes: number): string =>
       `virtx backup job set ${name} --pool p --schedule '*/${minutes} * * * *' --keep-last ${BACKUPS_KEPT}`;
@@ -132,7 +130,7 @@ export class Scene implements AsyncDisposable {
       virtx snapshot job set regular ${all} --schedule '*/${snapshotMinutes} * * * *' --keep-last ${SNAPSHOTS_KEPT}
       virtx vm update web --backup-verify ${VERIFY_MINUTES}m`,
     );
-    if (isCluster) await this.run("a", `virtx vm update linux --backup-test ${DRILL_MINUTES}m`);
+    await this.run("a", `virtx vm update linux --backup-test ${DRILL_MINUTES}m`);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -140,7 +138,7 @@ export class Scene implements AsyncDisposable {
   }
 
   async #setUp(address: string): Promise<void> {
-    if (this.form.isCluster) await untilJoined(this.sites.hosts, this.sourceHosts);
+    await untilJoined(this.sites.hosts, this.sourceHosts);
     await this.sites.desk(1).shows("virtx storage add p --backups-only >&2 && echo added", /added/);
     await Promise.all([this.#createVms(), this.#addCopies()]);
     const { replicationSeconds } = this.form;
@@ -164,7 +162,6 @@ export class Scene implements AsyncDisposable {
       const autostart = restart === "autostart" ? "--autostart yes" : "";
       await create(name, disk, `--host virt${host} --memory 64MiB --start ${autostart}`);
     }
-    if (!this.form.isCluster) return;
     const protectedVms = this.form.vms.filter(({ restart }) => restart === "ha").map(({ name }) => name);
     await this.run("a", `virtx ha enable ${protectedVms.join(" ")} --accept-no-watchdog`);
     // Only a guest with an agent can pass a drill. It stays off, which saves CPU time.

@@ -139,7 +139,7 @@ class Soak {
       virtx snapshot job set regular --disable
       virtx vm update web --backup-verify none`,
     );
-    if (scene.form.isCluster) await scene.run("a", "virtx vm update linux --backup-test none");
+    await scene.run("a", "virtx vm update linux --backup-test none");
     const stopped = Date.now();
     await scene.run("a", `virtx vm stop ${names} --force`);
     await this.#untilIdle();

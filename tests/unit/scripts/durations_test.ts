@@ -57,7 +57,7 @@ Deno.test("files that borrow labs share a process within their tier, and those w
 });
 
 Deno.test("a test that runs an earlier release waits for its build", () => {
-  const files = ["tests/lab/upgrade_test.ts", "tests/lab/version_gate_test.ts"];
+  const files = ["tests/lab/upgrade_test.ts", "tests/long/version_gate_test.ts"];
   const parts = testParts(files, new Map(), (_, module) => module.endsWith("/version_before.ts"));
   assert.deepEqual(parts.map(({ needs }) => needs.slice(2)), [
     ["previous release"],

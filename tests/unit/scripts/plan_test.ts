@@ -19,7 +19,7 @@ const dependencies = new Dependencies(tree);
 const durations = await readDurations();
 
 function plan(line: string, facts: Partial<Facts> = {}) {
-  const options = parseOptions(line.split(" ").filter(Boolean), { isCi: line.startsWith("rest") });
+  const options = parseOptions(line.split(" ").filter(Boolean));
   const parts = planRun(options, { tree, durations, dependencies, changed: [], ...facts });
   const steps = parts.filter(({ command }) => command).map(({ name }) => name);
   return { parts, steps, files: parts.flatMap(({ files }) => files) };
@@ -32,7 +32,7 @@ const CI = CI_LINES.map((line) => plan(line));
 
 Deno.test("CI runs the README's command first, and each test, the check and the build once", () => {
   assert.deepEqual(CI[0], plan(""));
-  assert.deepEqual(CI.flatMap(({ files }) => files).sort(), plan("unit lab fresh").files.sort());
+  assert.deepEqual(CI.flatMap(({ files }) => files).sort(), plan("unit lab").files.sort());
   assert.deepEqual(CI[0]?.steps, ["build", "guests", "check"]);
   assert.deepEqual(CI[1]?.steps.filter((step) => !step.endsWith(" release")), ["guests"]);
 });
@@ -98,7 +98,7 @@ Deno.test("the README's command has a lab test of each feature", () => {
 
 Deno.test("a run installs only the packages that its tests use", () => {
   assert.deepEqual(Object.values(BEYOND_DEMO).flat().filter((user) => !tree.has(user)), []);
-  const some = ["ceph-osd", "debootstrap", "restic", "tgt", "tmux"];
+  const some = ["ceph-osd", "restic", "tgt", "tmux"];
   const installed = CI.map(({ files }) => packagesFor(files, dependencies));
   assert.deepEqual(installed.map((all) => some.filter((name) => all.includes(name))), [["restic"], some]);
 });
@@ -144,7 +144,7 @@ Deno.test("the test of fencing by Ceph has the machine to itself", () => {
   assert.equal(plan("platforms/features/ha/ceph_fence_test.ts").parts.at(-1)?.exclusive, "alone");
 });
 
-Deno.test("each stack runs the writing guests after a survey of its own, and two run the other engine tests", () => {
+Deno.test("each stack runs the writing guests after a survey of its own, and one runs the other engine tests", () => {
   const { parts, steps } = plan("stacks");
   const stacks = ["backports", "trixie", "sid", "modular"];
   assert.deepEqual(
@@ -159,11 +159,12 @@ Deno.test("each stack runs the writing guests after a survey of its own, and two
     "tests/lab/writing_guest_test.ts",
     "tests/modular/single_host_test.ts",
   ]);
-  assert.deepEqual(filesOn("trixie").filter((file) => !filesOn("sid").includes(file)), []);
   for (const file of [...guests, "tests/lab/migration_test.ts"]) {
     assert.ok(filesOn("trixie").includes(file), file);
   }
-  assert.ok(filesOn("sid").includes("tests/lab/domain_xml_test.ts"));
+  for (const file of [...guests, "tests/lab/domain_xml_test.ts"]) {
+    assert.ok(filesOn("sid").includes(file), file);
+  }
   for (const { needs, stack } of parts.filter(({ command }) => !command)) {
     assert.ok(needs.includes("build") && needs.includes(`${stack}: survey`));
   }

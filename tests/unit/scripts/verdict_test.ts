@@ -27,14 +27,14 @@ Deno.test("the command that repeats a failure names the file, not all that share
 });
 
 Deno.test("it has the seed, the settings, and npx for those who used it", () => {
-  const file = "tests/lab/campaign_test.ts";
+  const file = "tests/long/campaign_test.ts";
   assert.deepEqual(failure([file], file, "  campaign with --seed 77\n").repeat, [
-    "deno task test lab/campaign_test.ts --seed 77",
+    "deno task test long/campaign_test.ts --seed 77",
   ]);
   const env = { ...DENO.env, VIRTX_TEST_SEED: "5", VIRTX_TEST_LONG: "1", VIRTX_TEST_EARLIER: "/it's old" };
   const npx = { ...DENO, execPath: "/root/.npm/_npx/1a/node_modules/deno/deno", env };
   assert.deepEqual(failure([file], file, "", npx).repeat, [
-    "VIRTX_TEST_EARLIER='/it'\\''s old' VIRTX_TEST_LONG=1 npx --yes deno@2.9.6 task test lab/campaign_test.ts --seed 5",
+    "VIRTX_TEST_EARLIER='/it'\\''s old' VIRTX_TEST_LONG=1 npx --yes deno@2.9.6 task test long/campaign_test.ts --seed 5",
   ]);
 });
 

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { Runstate } from "../../lib/model/enums.ts";
 import { until } from "../../scripts/lab/until.ts";
-import { TOO_OLD_COMMIT, versionBefore } from "../long/support/version_before.ts";
+import { TOO_OLD_COMMIT, versionBefore } from "./support/version_before.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { LabDaemon } from "./support/lab_daemon.ts";
-import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
+import { LabDaemon } from "../lab/support/lab_daemon.ts";
+import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 
 const SETTLE_MS = 60_000;
 const REFUSAL = /virtxd is too old on virt2 \(0\.6\.0\)[^]*upgrade to 0\.7\.0 there first/;

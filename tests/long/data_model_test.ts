@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { SEED } from "../support/drawn_seed.ts";
 import { walkLength } from "../support/walk_length.ts";
-import { walk } from "./support/data_model/walk.ts";
+import { walk } from "../lab/support/data_model/walk.ts";
 
 const STEPS = walkLength("VIRTX_TEST_STEPS", { short: 45, long: 2_000 });
 /** Each walk ends by recovering all that is left, so several short ones check more than a long one. */

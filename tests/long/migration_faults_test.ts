@@ -5,10 +5,10 @@ import { enumName, Runstate } from "../../lib/model/enums.ts";
 import { exists } from "../../scripts/files.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk } from "../support/vmdef_examples.ts";
-import { Lun } from "./support/lun.ts";
-import { MigrationCluster, Traveller } from "./support/migration_cluster.ts";
-import { strike, type Victim, VICTIMS } from "./support/migration_faults.ts";
-import { HALTABLE, haltAt } from "./support/victim.ts";
+import { Lun } from "../lab/support/lun.ts";
+import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
+import { strike, type Victim, VICTIMS } from "../lab/support/migration_faults.ts";
+import { HALTABLE, haltAt } from "../lab/support/victim.ts";
 import { SEED } from "../support/drawn_seed.ts";
 import { IS_LONG, sampleOf } from "../support/walk_length.ts";
 
