@@ -169,5 +169,6 @@ async function connect(
     onWarning: (text) => err.line(err.colours.paint(`${program}: ${sanitize(text)}`, "yellow")),
   });
   resources.use(cluster.server);
+  cluster.server.acceptsLosses = input.flag("yes");
   return cluster;
 }

@@ -189,8 +189,8 @@ export class Cluster {
   }
 
   /** Asks whether a host would accept a request that creates or updates a VM. Changes nothing. */
-  async verdictOn(request: ApiRequest): Promise<DefinitionVerdict> {
-    return readAs("DefinitionVerdict", (await this.dryRun(request)).body);
+  async verdictOn(request: ApiRequest, options?: RequestOptions): Promise<DefinitionVerdict> {
+    return readAs("DefinitionVerdict", (await this.dryRun(request, options)).body);
   }
 
   /** Sends a change as a dry run. */

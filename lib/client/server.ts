@@ -3,7 +3,7 @@ import { AnswerError } from "../http/answer_error.ts";
 import { ApiClient, type Reply, type RequestOptions } from "../http/client.ts";
 import { effectsIn } from "../http/effects.ts";
 import type { Effect } from "../model/effect.ts";
-import { HEADERS, WAIT_IF_BUSY } from "../http/headers.ts";
+import { ACCEPT_LOSSES, HEADERS, WAIT_IF_BUSY } from "../http/headers.ts";
 import { VirtxError } from "../model/error.ts";
 import { isConnectFailure, NO_HTTP, NOT_TRUSTED, reasonOf, systemCode } from "../posix/reason.ts";
 import { delay } from "../std/delay.ts";
@@ -70,6 +70,8 @@ export class Server implements Disposable {
   readonly #warned = new Set<string>();
   /** Whether a host that has answered lets everybody in. */
   isInsecure = false;
+  /** Set once the user has confirmed what the changes lose. */
+  acceptsLosses = false;
 
   constructor(options: ServerOptions) {
     this.#o = options;
@@ -102,9 +104,10 @@ export class Server implements Disposable {
     const o = { ...options, timeoutMs: Infinity, signal: AbortSignal.any([signal, limit]) };
     const prefer = options.headers?.prefer;
     // Not other changes: they would go on after the client has timed out.
-    if (this.#o.waitsIfBusy && (prefer !== undefined || /[?&]dry_run=true/.test(path))) {
-      o.headers = { ...options.headers, prefer: prefer ? `${prefer}, ${WAIT_IF_BUSY}` : WAIT_IF_BUSY };
-    }
+    const waitsIfBusy = this.#o.waitsIfBusy && (prefer !== undefined || /[?&]dry_run=true/.test(path));
+    const preferences = [prefer, waitsIfBusy && WAIT_IF_BUSY, this.acceptsLosses && ACCEPT_LOSSES]
+      .filter(Boolean);
+    if (preferences.length > 0) o.headers = { ...options.headers, prefer: preferences.join(", ") };
     // Callers with a signal of their own, and uploads, show their progress themselves.
     const isUnwatched = options.signal === undefined && typeof body !== "function";
     using _notice = isUnwatched && timeoutMs > TIMEOUT_MS ? this.#warnIfSlow(timeoutMs) : undefined;

@@ -59,3 +59,6 @@ export const HEADERS = {
 
 /** In the header Prefer: wait for background work on the VM, such as a backup. */
 export const WAIT_IF_BUSY = "wait-if-busy";
+
+/** In the header Prefer: make the change although the VM loses data or a protection by it. */
+export const ACCEPT_LOSSES = "accept-losses";

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { invalidRequest } from "./body.ts";
-import { WAIT_IF_BUSY } from "./headers.ts";
+import { ACCEPT_LOSSES, WAIT_IF_BUSY } from "./headers.ts";
 
 /** The longest key. A UUID has 36 characters. */
 const KEY_MAX = 200;
@@ -18,25 +18,29 @@ export interface Preference {
   readonly waitMs: number;
   /** Whether to wait for a backup or other background work on the VM, instead of failing with vm_busy. */
   readonly waitsIfBusy: boolean;
+  /** Whether the caller has confirmed what the change loses. */
+  readonly acceptsLosses: boolean;
 }
 
 /**
- * Reads the header Prefer: `respond-async`, `wait=10` with it, and `wait-if-busy`. Unknown preferences are
- * ignored (RFC 7240 §2).
+ * Reads the header Prefer: `respond-async`, `wait=10` with it, `wait-if-busy` and `accept-losses`. Unknown
+ * preferences are ignored (RFC 7240 §2).
  */
 export function readPreference(headers: Headers): Preference {
   let respondAsync = false;
   let waitS = 0;
   let waitsIfBusy = false;
+  let acceptsLosses = false;
   for (const part of (headers.get("prefer") ?? "").split(",")) {
     const [name = "", value = ""] = (part.split(";")[0] ?? "").split("=").map((text) => text.trim());
     if (name.toLowerCase() === "respond-async") respondAsync = true;
     if (name.toLowerCase() === WAIT_IF_BUSY) waitsIfBusy = true;
+    if (name.toLowerCase() === ACCEPT_LOSSES) acceptsLosses = true;
     if (name.toLowerCase() === "wait" && /^"?\d{1,6}"?$/.test(value)) {
       waitS = Number(value.replaceAll('"', ""));
     }
   }
-  return { respondAsync, waitsIfBusy, waitMs: Math.min(waitS, WAIT_MAX_S) * 1_000 };
+  return { respondAsync, waitsIfBusy, acceptsLosses, waitMs: Math.min(waitS, WAIT_MAX_S) * 1_000 };
 }
 
 /**

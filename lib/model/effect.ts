@@ -83,6 +83,11 @@ export function widensRights({ change, kind, vms }: Effect): boolean {
   return change === "widens" || change === "gains" && kind === "team" && vms.some(({ uuid }) => uuid);
 }
 
+/** The kinds of protection that VMs are left without, in words: "a backup job". */
+export function lackedProtections(effects: readonly Effect[]): readonly string[] {
+  return effects.flatMap(({ change, kind }) => change === "lacks" ? PROTECTIONS.get(kind) ?? [] : []);
+}
+
 /** Collects effects. Those that only differ in their VMs become one, and a repetition counts once. */
 export class EffectList {
   readonly #entries = new Map<string, { effect: Effect; vms: Map<string, AffectedVm>; unnamed: number }>();

@@ -56,6 +56,10 @@ export const SPECIFIC_CODES = {
   vm_on_other_host: { kind: "conflict", meaning: "Another host has the VM" },
   unreadable_definition: { kind: "conflict", meaning: "The VM's definition cannot be read" },
   deletion_protected: { kind: "conflict", meaning: "The VM's deletion protection forbids this" },
+  unaccepted_loss: {
+    kind: "conflict",
+    meaning: "The VM would lose data or a protection, which needs consent",
+  },
   disk_in_use: { kind: "conflict", meaning: "A disk belongs to another VM" },
   pool_backups_only: { kind: "conflict", meaning: "The pool is only for backups, and takes no disks" },
   pool_locks_failed: {

@@ -530,6 +530,8 @@ export interface DefinitionVerdict {
   readonly obstacles: readonly FieldIssue[];
   /** What does not prevent the change but may surprise, such as a VM that could not start there. */
   readonly warnings: readonly FieldIssue[];
+  /** What the VM would lose, although the request does not accept that. */
+  readonly losses?: readonly string[] | undefined;
   /** For an update of a VM that has a guest: when each change would reach it. */
   readonly steps?: readonly EditStep[] | undefined;
 }

@@ -10,6 +10,8 @@ export interface Findings {
   /** Split at their semicolons, without repetitions, and sorted. */
   readonly warnings: readonly string[];
   readonly effects: readonly string[];
+  /** Whether it names a loss that a real run needs consent for. */
+  readonly hasLosses?: boolean;
 }
 
 /**
@@ -63,6 +65,7 @@ export function findingsIn(response: Response, ...bodies: readonly unknown[]): F
     .filter((part) => part !== "" && !OF_THE_RUN.some((pattern) => pattern.test(part)));
   return {
     refusal: refusals.join("; ") || undefined,
+    hasLosses: (bodies[0] as Json)?.losses !== undefined || effects.some(({ change }) => change === "lacks"),
     // A header has only ASCII.
     warnings: sortedSet(parts.map((part) => part.replaceAll(MEASURED, "SIZE").replaceAll(/[^ -~]/g, "?"))),
     effects: sortedSet(
@@ -75,6 +78,7 @@ export function findingsIn(response: Response, ...bodies: readonly unknown[]): F
 export function differenceOf(dry: Findings, real: Findings): string | undefined {
   if (dry.refusal !== undefined && real.refusal !== undefined) return undefined;
   if (dry.refusal !== undefined) return `only the dry run is refused: ${dry.refusal}`;
+  if (dry.hasLosses && /accept-losses|the plan of a dry run/.test(real.refusal ?? "")) return undefined;
   if (real.refusal !== undefined) return `only the real run is refused: ${real.refusal}`;
   const differences = (["warnings", "effects"] as const).flatMap((part) => [
     ...dry[part].filter((item) => !real[part].includes(item)).map((item) => `only the dry run has: ${item}`),

@@ -10,9 +10,9 @@ export async function teamScene(options?: SecuredDaemonOptions) {
   const host = held.use(await SecuredDaemon.start(options));
   const client = held.use(Deno.createHttpClient({ caCerts: [host.authority.certificate] }));
   const userOf = (token: string) => {
-    const open = (line: string, body?: unknown) => {
+    const open = (line: string, body?: unknown, more: Record<string, string> = {}) => {
       const [method = "", path] = line.split(" ");
-      const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json" };
+      const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json", ...more };
       return fetch(host.url + path, { client, method, headers, body: JSON.stringify(body) });
     };
     const send = async (line: string, body?: unknown) => {

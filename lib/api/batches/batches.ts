@@ -20,7 +20,7 @@ import { BatchRun } from "./batch_run.ts";
 import { type BatchPlan, Ledger, type LedgerEntry } from "./ledger.ts";
 import { currentPrincipal, lostAccess, type Requester, requesterOf, withoutLogin } from "./requester.ts";
 import { BatchRequests, type SendRequest } from "./requests.ts";
-import { WAIT_IF_BUSY } from "../../http/headers.ts";
+import { ACCEPT_LOSSES, WAIT_IF_BUSY } from "../../http/headers.ts";
 import { currentRequester } from "../../vm/queue/requester.ts";
 
 type SenderOptions = Pick<Connection, "expectsRefusals">;
@@ -68,8 +68,12 @@ export class Batches {
   }
 
   /** Fixes the order, which later changes of the VMs then leave alone. */
-  async plan(batch: Batch, sender: Pick<Requester, "principal" | "client">): Promise<BatchPlan> {
-    const requester = { ...requesterOf(sender), waitsIfBusy: currentRequester().waitsIfBusy };
+  async plan(
+    batch: Batch,
+    sender: Pick<Requester, "principal" | "client" | "acceptsLosses">,
+  ): Promise<BatchPlan> {
+    const { waitsIfBusy } = currentRequester();
+    const requester = { ...requesterOf(sender), waitsIfBusy, acceptsLosses: sender.acceptsLosses };
     const source = batch.ordered ? this.ruleSources.get(batch.route) : undefined;
     const knownRule = await source?.(this.#requests(requester, this.#o.stopping));
     const turns = batch.items.map((item, index) => {
@@ -262,6 +266,7 @@ export class Batches {
       const principal = currentPrincipal(requester, access) ??
         (request.method === "GET" ? withoutLogin(requester) : undefined);
       if (requester.waitsIfBusy) request.headers.append("prefer", WAIT_IF_BUSY);
+      if (requester.acceptsLosses) request.headers.append("prefer", ACCEPT_LOSSES);
       return send(request, { ...options, loopback: false, principal, client: () => requester.client });
     };
   }

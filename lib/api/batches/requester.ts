@@ -14,6 +14,7 @@ export interface Requester {
   readonly tokenId?: string | undefined;
   /** See Preference. */
   readonly waitsIfBusy?: boolean | undefined;
+  readonly acceptsLosses?: boolean | undefined;
 }
 
 export function requesterOf({ principal, client }: Pick<Requester, "principal" | "client">): Requester {

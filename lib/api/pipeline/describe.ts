@@ -38,7 +38,8 @@ const trackedHeaders = (operation: string): Readonly<Record<string, RequestHeade
   Prefer: {
     description:
       "respond-async: answer 202 at once and continue in the background (RFC 7240). With wait=10 as well, only if it takes " +
-      "longer than 10 s. wait-if-busy: wait for a backup of the VM or similar work, instead of vm_busy",
+      "longer than 10 s. wait-if-busy: wait for a backup of the VM or similar work, instead of vm_busy. " +
+      "accept-losses: make an update that would otherwise fail with unaccepted_loss",
     example: "respond-async",
   },
   "Idempotency-Key": {

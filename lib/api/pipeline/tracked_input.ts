@@ -6,6 +6,7 @@ import { HEADERS } from "../../http/headers.ts";
 import { type Preference, readIdempotencyKey, readPreference } from "../../http/preferences.ts";
 import type { Principal } from "../../model/access/principal.ts";
 import type { EditGuard } from "../../model/dry_run.ts";
+import type { Consent } from "../../vm/interfaces/use_cases.ts";
 import type { Precondition } from "../../vm/local/definition_tag.ts";
 import { actionOf } from "./action.ts";
 import { backupQuotaOf, hasGrant, hasQuota, hostHeader, newVmOf } from "./exchange.ts";
@@ -45,6 +46,7 @@ export interface TrackedInput<Query extends z.ZodObject, Body extends z.ZodType>
   readonly client: string | undefined;
   /** From If-Match. */
   readonly precondition: Precondition;
+  readonly consent: Consent;
   /** For a change of an object other than the VM's definition. */
   readonly guardOf: (kind: GuardedKind) => EditGuard;
   readonly ticket: Ticket;
@@ -65,6 +67,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
     backupQuotaMiB: backupQuotaOf(exchange),
     client: exchange.connection.client(),
     precondition,
+    consent: consentOf(headers),
     guardOf: (kind) => editGuard(kind, precondition, exchange),
     ticket: {
       op: exchange.operation ?? "",
@@ -79,6 +82,12 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
       begun: (id) => void (exchange.tracked = id),
     },
   };
+}
+
+function consentOf(headers: Headers): Consent {
+  if (readPreference(headers).acceptsLosses) return "all";
+  // An ETag shows that the caller has read the present definition. "*" does not.
+  return headers.get("if-match")?.includes('"') ? "removals" : "none";
 }
 
 /** What a repetition of a change has in common with it. @throws VirtxError invalid */

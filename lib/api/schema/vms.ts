@@ -568,6 +568,9 @@ export const DefinitionVerdictSchema = z.object({
     description: "What does not prevent it but may surprise you, such as a VM that could not start there",
   }),
   effects: EffectsSchema,
+  losses: z.array(text("A loss that the request does not accept")).optional().openapi({
+    description: "For an update: if there are any, it fails with unaccepted_loss",
+  }),
   steps: z.array(
     PendingChange.omit({ device: true }).extend({
       when: z.enum(["now", "next"]).openapi({ description: "At once, or at the next start" }),

@@ -158,10 +158,17 @@ export function reportUnchanged({ printer }: Context, { name, uuid }: Named, inp
 export async function dryRun(
   context: Context,
   cluster: Cluster,
-  change: ApiRequest & Partial<Pick<Change, "vm" | "details">>,
+  change: ApiRequest & Partial<Pick<Change, "vm" | "details" | "ifMatch">>,
   options: { readonly goesOn?: boolean } = {},
 ): Promise<ExitCode> {
-  return showVerdict(context, await cluster.verdictOn(change), change, options);
+  const { err } = context;
+  // With the ETag, only the losses remain that the real request would be asked about.
+  const ifMatch = options.goesOn ? undefined : change.ifMatch;
+  const verdict = await cluster.verdictOn(change, ifMatch ? { headers: { "if-match": ifMatch } } : {});
+  for (const loss of ifMatch ? verdict.losses ?? [] : []) {
+    err.line(`${err.colours.paint("to confirm:", "yellow")} ${sanitize(loss)}`);
+  }
+  return showVerdict(context, verdict, change, options);
 }
 
 /** The same for an answer that is at hand. */

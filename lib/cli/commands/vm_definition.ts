@@ -528,7 +528,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       { ...FORCE_AFTER_FLAG, summary: "With --restart: stop it by force if it is not off after this long" },
       DUPLICATE_NAME,
       DRY_RUN,
-      { ...YES_FLAG, summary: "Remove what the file leaves out without asking" },
+      { ...YES_FLAG, summary: "Accept losses, such as what the file leaves out, without asking" },
       ...WAIT_FLAGS,
     ],
     examples: [
@@ -581,6 +581,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       },
       { name: "remove", value: "<name>", repeat: true, summary: "Remove this tag from the VMs that have it" },
       SELECTOR_FLAG,
+      { ...YES_FLAG, summary: "Accept that a VM is left without a firewall group or a job" },
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx vm tag web1 web2 --set env=prod --remove trial", summary: "Tag two VMs" }],

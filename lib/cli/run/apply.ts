@@ -79,6 +79,7 @@ export async function run(
     );
     const isAgreed = losses.length === 0 || input.flag("yes");
     if (!await confirm(context, sanitize(`Remove ${listed(losses)}?`), isAgreed)) return ExitCode.refused;
+    site.cluster.server.acceptsLosses ||= losses.length > 0; // the question has shown the effects
     const code = await execute(groups, context, site, progress, lock);
     showWarnings();
     const left = due.filter((step) => progress.get(step)?.state !== "completed").map(idOf);

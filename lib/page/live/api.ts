@@ -4,7 +4,7 @@ import type { FieldIssue } from "../../model/error.ts";
 import { warningIn } from "../../http/warning_text.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { remember, rememberAll } from "./received_messages.ts";
-import { HEADERS, WAIT_IF_BUSY } from "../../http/headers.ts";
+import { ACCEPT_LOSSES, HEADERS, WAIT_IF_BUSY } from "../../http/headers.ts";
 
 /** A request that has failed. The message is a sentence for people. */
 export class ApiError extends Error {
@@ -37,7 +37,8 @@ export async function request<R extends Route>(
 ): Promise<Response> {
   const { method, path, body } = requestFor(route, ...input);
   const o: RequestOptions = input[0] ?? {};
-  const prefer = [o.headers?.prefer ?? [], WAIT_IF_BUSY].flat().join(", ");
+  // Each form shows the effects of its dry run before it can be sent.
+  const prefer = [o.headers?.prefer ?? [], WAIT_IF_BUSY, ACCEPT_LOSSES].flat().join(", ");
   const response = await fetch(path, {
     method,
     headers: {

@@ -86,7 +86,15 @@ export interface UpdateRequest extends VmUpdateOptions, DefinitionPermissions {
   readonly source?: UpdateSource;
   /** Begins or ends its isolation from all networks. By default that stays as it is. */
   readonly isolated?: boolean | undefined;
+  /** Missing if the update is a step of other work, which has asked for itself. */
+  readonly consent?: Consent | undefined;
 }
+
+/**
+ * The losses that the caller of an update accepts. `removals` is what the new definition leaves out, but not
+ * what follows from that.
+ */
+export type Consent = "none" | "removals" | "all";
 
 /** Adds a warning to an outcome. */
 export function withWarning(outcome: ChangeOutcome, message: MessageLike | undefined): ChangeOutcome {

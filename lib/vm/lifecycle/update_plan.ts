@@ -59,6 +59,7 @@ import {
   requireUnchanged,
 } from "./preconditions.ts";
 import { withDiskHistory } from "../../domain_xml/disk_history.ts";
+import { unacceptedLosses } from "./update_losses.ts";
 import { type DiskIdentityOptions, identifyDisks } from "../changes/disk_identities.ts";
 import { withIsolation, withoutIsolation } from "../../domain_xml/isolation.ts";
 import type { VmWork } from "../changes/work.ts";
@@ -115,6 +116,8 @@ export interface UpdateSteps {
 export interface UpdatePlan extends Plan<UpdateSteps> {
   /** If the VM has a guest: when each change would reach it. It is also set if there are obstacles. */
   readonly guestSteps?: readonly EditStep[] | undefined;
+  /** Those that the request does not accept. A dry run names them, and a real run is refused. */
+  readonly losses?: readonly Message[];
 }
 
 /**
@@ -311,7 +314,8 @@ export async function planUpdate(
   // A guest is only restarted for what it cannot take at once.
   const starts = request.starts && (guest?.steps.some(({ when }) => when === "next") ?? true);
   const startFailures = starts ? await startFailuresOf(o, found, newXml) : [];
-  return { what, steps, obstacles: [], warnings, effects, startFailures, guestSteps: guest?.steps };
+  const losses = unacceptedLosses(request, { old, def: vmdef, deleted: [...remove.keys()], effects });
+  return { what, steps, obstacles: [], warnings, effects, losses, startFailures, guestSteps: guest?.steps };
 }
 
 async function startFailuresOf(

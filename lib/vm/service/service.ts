@@ -296,7 +296,11 @@ export function createVmService(options: VmServiceOptions): VmService {
     checkCreate: async (request) => checker.verdict(findingsOf(await creations.plan(request))),
     async checkUpdate(...args) {
       const plan = await updates.plan(...args);
-      return { ...checker.verdict(findingsOf(plan)), ...plan.guestSteps && { steps: plan.guestSteps } };
+      return {
+        ...checker.verdict(findingsOf(plan)),
+        ...plan.guestSteps && { steps: plan.guestSteps },
+        ...plan.losses?.length && { losses: plan.losses.map(String) },
+      };
     },
     ...methodsOf(details, "get", "userData"),
     ...methodsOf(registration, "register"),

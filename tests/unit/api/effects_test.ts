@@ -11,6 +11,7 @@ const NEW = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 
 const PROD = { name: "env", value: "prod" };
 const RED = { name: "team", value: "red" };
 const BLUE = { name: "team", value: "blue" };
+const ACCEPT = { prefer: "accept-losses" };
 const NEVER = "0 0 29 2 *";
 
 function defined(name: string, custom: readonly object[], network?: string) {
@@ -35,7 +36,7 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
   const effectsOf = async (line: string, body?: unknown, user = admin) => {
     const found = [];
     for (const request of [`${line}?dry_run=true`, line]) {
-      const response = await user.open(request, body);
+      const response = await user.open(request, body, ACCEPT);
       const text = await response.text();
       assert.ok(response.ok, `${request}: ${text}`);
       found.push(effectsIn(response.headers));
@@ -60,6 +61,62 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     await admin.does("POST /vms", defined("mail", [PROD], "lan"));
     assert.deepEqual(await effectsOf("POST /vms", defined("plain", [])), []);
   });
+
+  await t.step("a tag that leaves a VM unprotected needs consent, by whichever way it comes", async () => {
+    const uuid = await uuidOf("files");
+    const read = await admin.open(`GET /vms/${uuid}`);
+    const { def } = await read.json();
+    const untagged = { vmdef: { ...def, custom: [] } };
+    const refusals = [
+      await admin.open(`POST /vms/${uuid}/tags`, { remove: ["env"] }),
+      await admin.open(`PUT /vms/${uuid}`, untagged, { "if-match": read.headers.get("etag") ?? "" }),
+    ];
+    for (const response of refusals) {
+      const { code, detail } = await response.json();
+      assert.equal(code, "unaccepted_loss");
+      assert.match(detail, /left without a backup job; it would be left without a firewall group/);
+    }
+    assert.equal((await admin.does(`PUT /vms/${uuid}?dry_run=true`, untagged)).losses.length, 2);
+    for (const line of ["vm tag files mail --remove env", "vm update files --tag env=test"]) {
+      const { code, stdout, stderr } = await virtx(line);
+      assert.notEqual(code, 0, line);
+      assert.match(stdout + stderr, /without a firewall group.*add --yes/);
+    }
+    assert.match(
+      (await virtx("vm update files --tag env=test --dry-run")).stderr,
+      /^to confirm: it would be left/m,
+    );
+    assert.deepEqual((await admin.does(`GET /vms/${uuid}`)).def.custom, [PROD]);
+  });
+
+  await t.step(
+    "an old definition takes nothing away, unless its sender has read the present one",
+    async () => {
+      const uuid = await admin.does("POST /vms", defined("aged", []));
+      const path = `/vms/${uuid}`;
+      const { def: old } = await admin.does(`GET ${path}`);
+      const added = await virtx(
+        "vm update aged --disk size=8MiB --tag team=red --backup-every 1d --backup-pool /vms",
+      );
+      assert.equal(added.code, 0, added.stderr);
+      for (const headers of [{}, { "if-match": "*" }]) {
+        const { detail } = await (await admin.open(`PUT ${path}`, { vmdef: old }, headers)).json();
+        assert.match(
+          detail,
+          /disk ".*" would be detached; its backup schedule would end; it would leave its team/,
+        );
+      }
+      const read = await admin.open(`GET ${path}`);
+      assert.equal((await read.json()).def.disks.length, 1);
+      const done = await admin.open(
+        `PUT ${path}`,
+        { vmdef: old },
+        { "if-match": read.headers.get("etag") ?? "" },
+      );
+      assert.ok(done.ok, await done.text());
+      assert.equal((await virtx("vm delete aged --storage --now --yes")).code, 0);
+    },
+  );
 
   await t.step("a tag takes a VM out of its job and its firewall group", async () => {
     const path = `POST /vms/${await uuidOf("files")}/tags`;
@@ -166,7 +223,7 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     const batch = { route: "POST /vms/{uuid}/tags", body: { remove: ["env"] }, items: [{ uuid: shop }] };
     const answers = [
       await blue.send("POST /batches?dry_run=true", batch),
-      await blue.send("POST /batches", batch),
+      { text: await (await blue.open("POST /batches", batch, ACCEPT)).text() },
       await blue.send("POST /vms?dry_run=true", defined("azure", [BLUE, PROD])),
       await blue.send("GET /operations"),
     ];
@@ -201,7 +258,7 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
       1,
       tried.stderr,
     );
-    const tagged = await virtx("vm tag files files2 --remove env -o json");
+    const tagged = await virtx("vm tag files files2 --remove env --yes -o json");
     assert.match(tagged.stderr, /^effect: VMs files, files2 lose backup job "daily"$/m);
     assert.equal(JSON.parse(tagged.stdout)[0].effects.length, 3);
     const deleted = await virtx("snapshot job delete hourly --yes -o json");

@@ -50,7 +50,8 @@ export function addBatchOperations(
     tracked: true,
     failures: ["cancelled"],
   }, async (input) => {
-    const plan = await batches.plan(input.body, input);
+    const { acceptsLosses } = input.ticket.preference;
+    const plan = await batches.plan(input.body, { ...input, acceptsLosses });
     if (input.query.dry_run === "true") return respondJson(200, await batches.dryRun(plan));
     return await tracking.answer(input, {
       targets: batches.targetsOf(plan),

@@ -6,7 +6,7 @@ import { CUSTOM_FIELDS_MAX } from "../../../model/limits.ts";
 import type { Vmdef, VmUpdateOptions } from "../../../model/vm.ts";
 import { isSameData } from "../../../std/json.ts";
 import { KeyedMutex } from "../../../std/mutex.ts";
-import type { ChangeOutcome, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
+import type { ChangeOutcome, Consent, VmUseCases } from "../../../vm/interfaces/use_cases.ts";
 import { definitionTag } from "../../../vm/local/definition_tag.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import { text } from "../../../wire/fields.ts";
@@ -58,6 +58,7 @@ export function addTagOperation({ endpoints, tracking, vms, inventory, definitio
   const retag = async (
     uuid: string,
     change: TagChange,
+    consent: Consent,
     control: OperationControl,
   ): Promise<ChangeOutcome> => {
     for (let left = RETRIES;; left--) {
@@ -65,7 +66,7 @@ export function addTagOperation({ endpoints, tracking, vms, inventory, definitio
       const update = updateFor(def, change);
       if (isSameData(update.vmdef.custom, def.custom)) return {};
       try {
-        return await vms.update(uuid, update, control, (tag) => tag === definitionTag(def));
+        return await vms.update(uuid, { ...update, consent }, control, (tag) => tag === definitionTag(def));
       } catch (error) {
         if (left === 0 || !(error instanceof VirtxError) || error.kind !== "stale") throw error;
       }
@@ -102,10 +103,13 @@ export function addTagOperation({ endpoints, tracking, vms, inventory, definitio
       if (isSameData(update.vmdef.custom, def.custom)) return undefined;
       return allWarnings((await vms.check.update(uuid, update)).warnings ?? []);
     },
-  }, (input) =>
-    tracking.answer(input, {
-      run: (uuid, control) => turns.run(uuid, () => retag(uuid, input.body, control)),
+  }, (input) => {
+    // The request names the tags that it removes.
+    const consent = input.consent === "none" ? "removals" : input.consent;
+    return tracking.answer(input, {
+      run: (uuid, control) => turns.run(uuid, () => retag(uuid, input.body, consent, control)),
       needsStorage: true,
       answer: (outcome) => respondChanged(outcome, 204),
-    }));
+    });
+  });
 }

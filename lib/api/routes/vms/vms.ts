@@ -277,7 +277,8 @@ export function addVmOperations(
       description:
         "The VM must be off, unless the request has apply. If a guest fails to take a change, nothing changes. " +
         "What the VM has already may stay, even where no other VM could get it: see VmGet. With restart, " +
-        "a guest that cannot take all of it is then restarted as by VmRestart.",
+        "a guest that cannot take all of it is then restarted as by VmRestart. Without the ETag in If-Match, " +
+        "a definition that leaves out a disk, the backup schedule or the team needs Prefer: accept-losses.",
       headers: IF_MATCH,
       query: DefinitionQuerySchema,
       body: {
@@ -311,8 +312,8 @@ export function addVmOperations(
       ],
     },
     async (input) => {
-      const { precondition } = input;
-      const { restart, ...options } = { ...input.body, ...permissionsOf(input.query) };
+      const { precondition, consent } = input;
+      const { restart, ...options } = { ...input.body, ...permissionsOf(input.query), consent };
       const workflow: Workflow<ChangeOutcome> = {
         verb: "restart",
         change: { run: (control) => vms.update(input.uuid, options, control, precondition) },

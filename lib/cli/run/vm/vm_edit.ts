@@ -8,6 +8,7 @@ import { IS_WINDOWS } from "../../../posix/platform.ts";
 import { reasonOf } from "../../../posix/reason.ts";
 import { UserFiles } from "../../../posix/user_files.ts";
 import { carryOut } from "../../changes/change.ts";
+import { confirmingLosses } from "../../changes/losses.ts";
 import { canAsk, confirm } from "../../changes/prompt.ts";
 import { Tracker } from "../../changes/tracker.ts";
 import {
@@ -61,9 +62,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       return ExitCode.refused;
     }
     try {
-      await using tracker = await Tracker.start(context, cluster, [vm.name]);
-      const outcome = await carryOut(change, { context, cluster, tracker, noWait: false });
-      tracker.report(outcome);
+      await confirmingLosses(context, cluster, change, async () => {
+        await using tracker = await Tracker.start(context, cluster, [vm.name]);
+        const outcome = await carryOut(change, { context, cluster, tracker, noWait: false });
+        tracker.report(outcome);
+      });
       return ExitCode.ok;
     } catch (error) {
       const now = await showOtherChanges(error, vm, read, { context, cluster });

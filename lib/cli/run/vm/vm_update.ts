@@ -5,6 +5,7 @@ import { DiskManagement } from "../../../model/enums.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { allDisks, isWritten, type Vmdef } from "../../../model/vm.ts";
 import { carryOut, type Change, isNoWait } from "../../changes/change.ts";
+import { confirmingLosses } from "../../changes/losses.ts";
 import { stopOptionsOf } from "../../changes/power.ts";
 import { isPrototypeRefusal } from "../../changes/workflow.ts";
 import { Tracker } from "../../changes/tracker.ts";
@@ -130,15 +131,17 @@ async function updateOne(context: Context, input: Input, vm: Named): Promise<Exi
   }
   if (!await confirmRemovals()) return ExitCode.refused;
   try {
-    await using tracker = await Tracker.start(context, cluster, [vm.name]);
-    const outcome = await carryOut(change, {
-      context,
-      cluster,
-      tracker,
-      noWait: isNoWait(input),
+    await confirmingLosses(context, cluster, change, async () => {
+      await using tracker = await Tracker.start(context, cluster, [vm.name]);
+      const outcome = await carryOut(change, {
+        context,
+        cluster,
+        tracker,
+        noWait: isNoWait(input),
+      });
+      tracker.report(outcome);
+      if (outcome.undone) throw outcome.undone;
     });
-    tracker.report(outcome);
-    if (outcome.undone) throw outcome.undone;
     return ExitCode.ok;
   } catch (error) {
     await showOtherChanges(error, vm, read, { context, cluster });

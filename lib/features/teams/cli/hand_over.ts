@@ -52,6 +52,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   }
   const question = sanitize(`Hand ${nameList(vms)} to team ${name}?`);
   if (!await confirm(context, question, input.flag("yes"))) return ExitCode.refused;
+  cluster.server.acceptsLosses = true; // the question has shown the effects
   return await changeEach({ context, input, cluster, vms: planned }, (vm) => ({
     vm,
     title: `Handing over ${vm.name}`,

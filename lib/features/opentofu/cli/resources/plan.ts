@@ -82,6 +82,7 @@ export async function check(
   if (step.removes?.length) {
     warnings.push(`This removes ${listed(step.removes)}. Disks are detached and kept`);
   }
+  warnings.push(...effectSentences(effects.items.filter(({ change }) => change === "lacks")));
   if (step.owner) warnings.push(`It is in stack "${step.owner}", so virtx apply may change or prune it`);
   if (warnings.length > 0) {
     report.warn(`About ${title}`, [...new Set(warnings)].map(withoutSubject).join("\n"));

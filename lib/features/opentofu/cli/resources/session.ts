@@ -49,6 +49,7 @@ export class View {
   readonly #comparing: Site;
 
   constructor(readonly site: Site) {
+    site.cluster.server.acceptsLosses = true; // OpenTofu has its plan confirmed, which warns of them
     const cluster = Object.assign(new Cluster(site.cluster.server), {
       sizedVm: (uuid: string) => this.#heldVms.get(uuid)?.() ?? site.cluster.sizedVm(uuid),
       verdictOn: () => Promise.resolve({ host: "", name: "", fits: true, obstacles: [], warnings: [] }),

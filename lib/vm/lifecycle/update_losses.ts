@@ -1,0 +1,75 @@
+// SPDX-License-Identifier: GPL-2.0-or-later
+/** What an update would take from a VM, although its caller has not agreed to that. */
+import { matchDisks } from "../../model/definition/same_devices.ts";
+import { type Effect, lackedProtections } from "../../model/effect.ts";
+import { DiskDevice } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
+import { joined, mention, type Message, type MessageLike, msg, safe } from "../../model/message.ts";
+import { backupRuleOf } from "../../model/storage/backup.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
+import { allDisks, type Vmdef } from "../../model/vm.ts";
+import { isSameData } from "../../std/json.ts";
+import type { UpdateRequest } from "../interfaces/use_cases.ts";
+
+export interface PlannedUpdate {
+  readonly old: Vmdef;
+  readonly def: Vmdef;
+  /** The paths of the disks that it deletes. */
+  readonly deleted: readonly string[];
+  readonly effects: readonly Effect[];
+}
+
+export function unacceptedLosses(
+  { consent = "all", deletestorage }: Pick<UpdateRequest, "consent" | "deletestorage">,
+  update: PlannedUpdate,
+): readonly Message[] {
+  if (consent === "all") return [];
+  return [...consent === "none" ? omissions(update, deletestorage) : [], ...consequences(update)];
+}
+
+/** @throws VirtxError unaccepted_loss */
+export function requireNoLosses(losses: readonly Message[], what: MessageLike): void {
+  if (losses.length === 0) return;
+  throw new VirtxError(
+    "unaccepted_loss",
+    msg`Cannot ${what}: ${
+      joined(losses, "; ")
+    }. To accept that, add --yes, or in the API "Prefer: accept-losses"`,
+  );
+}
+
+/** What an old definition removes. Settings need no check: those that it does not mention are kept. */
+function omissions(update: PlannedUpdate, deletesStorage: boolean): readonly Message[] {
+  const { old, def, effects } = update;
+  const disks = deletesStorage ? [] : removedDisks(update);
+  const losesSchedule = backupRuleOf(old.custom) !== undefined && backupRuleOf(def.custom) === undefined;
+  const losesTeam = effects.some(({ change, kind }) => change === "loses" && kind === "team");
+  return [
+    ...disks.map((path) => msg`disk "${mention.path(path)}" would be detached`),
+    ...losesSchedule ? [msg`its backup schedule would end`] : [],
+    ...losesTeam ? [msg`it would leave its team`] : [],
+  ];
+}
+
+/** What no definition shows. */
+function consequences(update: PlannedUpdate): readonly Message[] {
+  const { old, def, deleted, effects } = update;
+  const volumes = removedDisks(update).filter((path) => deleted.includes(path) && supports(path, "destroy"));
+  // Otherwise the request itself has removed a NIC or its groups.
+  const isSelectedAnew = old.name !== def.name || !isSameData(old.custom, def.custom);
+  const protections = isSelectedAnew ? lackedProtections(effects) : [];
+  return [
+    ...volumes.map((path) =>
+      msg`volume "${mention.path(path)}" would be deleted permanently, as its pool has no trash`
+    ),
+    ...protections.map((protection) => msg`it would be left without ${safe(protection)}`),
+  ];
+}
+
+/** A disk that moves is not among them. */
+function removedDisks({ old, def }: PlannedUpdate): readonly string[] {
+  const staying = matchDisks(allDisks(old), allDisks(def));
+  return allDisks(old)
+    .filter(({ path, device }, at) => !staying.includes(at) && path !== "" && device !== DiskDevice.cdrom)
+    .map(({ path }) => path);
+}
