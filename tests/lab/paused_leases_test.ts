@@ -57,7 +57,7 @@ Deno.test("the leases of guests that are paused or off", async (t) => {
     { ...SMALL_VMDEF, name: "giver", osdisk: disk(PATH, { man: 0 }) },
     async (giver) => {
       await end(giver);
-      await api().json("PUT", `/vms/${giver}`, { vmdef: onFile("giver"), deletestorage: false });
+      await api().redefine(giver, onFile("giver"));
       const taker = await create({ ...SMALL_VMDEF, name: "taker", osdisk: disk(PATH, { man: 0 }) });
       await using _guest = { [Symbol.asyncDispose]: async () => void await end(taker) };
       await boot(taker);

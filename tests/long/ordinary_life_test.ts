@@ -57,8 +57,7 @@ class Desk {
     osdisk: Disk,
     disks: readonly Disk[] = [],
   ): Promise<void> {
-    const body = { vmdef: { ...SMALL_VMDEF, name, osdisk, disks }, deletestorage: false };
-    await this.cluster.daemon(n).json("PUT", `/vms/${vm}`, body);
+    await this.cluster.daemon(n).redefine(vm, { ...SMALL_VMDEF, name, osdisk, disks });
   }
 
   async delete(n: number, vm: string, deletestorage: boolean): Promise<void> {

@@ -67,7 +67,9 @@ export class Desk {
       memory: memory(def.memory.total),
       disks: [...def.disks.slice(dropped.length), ...added.map(wanted)],
     };
-    const headers = careful && got.etag !== undefined ? { "if-match": got.etag } : {};
+    const headers = careful && got.etag !== undefined
+      ? { "if-match": got.etag }
+      : { prefer: "accept-losses" };
     await this.#ask(act, "PUT", `/vms/${vm.uuid}`, { vmdef, deletestorage }, headers);
     if (act.outcome === "accepted" && change.add?.isNew) await noteFile(this.cluster, change.add.path);
     return act.outcome;

@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { fileURLToPath } from "node:url";
 import { ApiClient } from "../../../lib/http/client.ts";
+import { ACCEPT_LOSSES } from "../../../lib/http/headers.ts";
 import { errorMessage } from "../../../lib/model/error.ts";
+import type { Vmdef } from "../../../lib/model/vm.ts";
 import { BUILT_EXECUTABLE, EXECUTABLE } from "../../../scripts/executable.ts";
 import { guestImage } from "../../../scripts/guest/image.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
@@ -148,6 +150,12 @@ export class LabDaemon implements AsyncDisposable {
   /** Sends a request to the API, and returns the JSON of the answer. */
   async json<T>(method: string, path: string, body?: unknown): Promise<T> {
     return (await this.api.request(method, path, body, { timeoutMs: PATIENCE_MS })).body as T;
+  }
+
+  /** Replaces a VM's definition, whatever it loses by that. Its disks are kept. */
+  async redefine(uuid: string, vmdef: Vmdef): Promise<void> {
+    const options = { timeoutMs: PATIENCE_MS, headers: { prefer: ACCEPT_LOSSES } };
+    await this.api.request("PUT", `/vms/${uuid}`, { vmdef }, options);
   }
 
   async runstate(uuid: string): Promise<number> {

@@ -218,7 +218,7 @@ export const ACTIVE_VOLUME_STEPS: Readonly<Record<string, (hosts: KernelHosts) =
     await two.virtx("vm kill pair --yes");
     const lease = new RegExp(lunLeaseKey("/dev/virtxd.san/pair.disk1"));
     assert.match(await two.guest.must("ls /vms/lock"), lease);
-    await two.virtx("vm update pair --remove-disk /dev/virtxd.san/pair.disk1 --storage");
+    await two.virtx("vm update pair --remove-disk /dev/virtxd.san/pair.disk1 --storage --yes");
     assert.doesNotMatch(await two.guest.must("ls /vms/lock"), lease);
     await two.virtx("vm delete pair --storage --now --yes");
     await two.guest.must("dmsetup remove --retry mpatha");

@@ -60,6 +60,7 @@ const UPGRADE_STEPS: readonly (readonly [RegExp, string])[] = [
   ],
   [/--role operator (?=.*--private )(?!.*--net )/, "$&--net any --firewall any "],
   [/team (set|create) \S+ (?!.*--(private|net) )/, "$&--no-private --net any --firewall any "],
+  [/vm tag \S+ --remove role/, "$& --yes"],
 ];
 
 export function upgraded(line: string): string {
