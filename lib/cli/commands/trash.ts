@@ -31,7 +31,7 @@ export const TRASH_COMMANDS: readonly Command[] = [
       "exists. Removed disks return to their paths. If a path is taken, nothing changes.\n\n" +
       "An entry that a restore in place has made undoes that restore, after a question: the VM, which must " +
       "be off, gets its earlier disks, UEFI variables and TPM state, and the present ones go to the trash. " +
-      "Without a terminal that needs --yes; otherwise only the files return.",
+      "Without a terminal that needs --yes.",
     arguments: [ENTRIES],
     flags: [
       {

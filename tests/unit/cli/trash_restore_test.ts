@@ -32,8 +32,9 @@ Deno.test("trash restore", async (t) => {
     assert.match(await must("trash list"), /replaced by an undo/);
   });
 
-  await t.step("a script without --yes only gets the files, as before", async () => {
-    assert.match(await must("trash restore web"), /web: restored: 1 file\n.*only the files return/);
+  await t.step("a script has to choose between the undo and the files alone", async () => {
+    assert.match((await virtx("trash restore web")).stderr, /Roll web back.*pass --yes/);
+    assert.match(await must("trash restore web --files-only"), /web: restored: 1 file/);
     assert.equal(await diskOf("web"), FIRST);
   });
 

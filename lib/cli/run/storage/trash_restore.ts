@@ -8,7 +8,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { canUndo, swapWords, undoCommand } from "../../../model/storage/trash.ts";
 import { doEach } from "../../changes/bulk.ts";
 import type { Outcome } from "../../changes/outcome.ts";
-import { canAsk, confirm } from "../../changes/prompt.ts";
+import { confirm } from "../../changes/prompt.ts";
 import { selectTrash } from "../../changes/select.ts";
 import type { Context } from "../../core/command.ts";
 import { ExitCode } from "../../core/exit_code.ts";
@@ -39,7 +39,7 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
       `${remove_nets ? "--remove-net" : "--name"} needs one entry, which is a deleted VM`,
     );
   }
-  const undone = vms.filter((entry) => isUndone(context, input, entry));
+  const undone = vms.filter((entry) => !entry.definition && !input.flag("files-only") && canUndo(entry));
   const isDryRun = input.flag("dry-run");
   for (const entry of isDryRun || input.flag("yes") ? [] : undone) {
     if (!await confirmUndo(context, cluster, entry)) return ExitCode.refused;
@@ -55,19 +55,6 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
     );
     return { vm, ...result, operation: undefined, state: "completed" };
   });
-}
-
-/** A script only gets the files, unless it passes a flag that asks for an undo. */
-function isUndone(context: Context, input: Input, entry: Entry): boolean {
-  if (entry.definition || input.flag("files-only")) return false;
-  if (!canUndo(entry)) return false;
-  if (input.flag("yes") || input.flag("dry-run") || canAsk(context) || entry.files.length === 0) return true;
-  context.err.line(
-    sanitize(
-      `warning: without a terminal or --yes, only the files return, and ${entry.name} keeps its disks`,
-    ),
-  );
-  return false;
 }
 
 async function confirmUndo(context: Context, cluster: Cluster, entry: Entry): Promise<boolean> {
