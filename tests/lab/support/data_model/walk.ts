@@ -20,6 +20,7 @@ import { LIVE_RESTORE_ACTIONS } from "./live_restore_actions.ts";
 import { REPLICA_ACTIONS, syncAll } from "./replica_actions.ts";
 import { SITE_ACTIONS, switchOver } from "./site_actions.ts";
 import { STACK_ACTIONS } from "./stack_actions.ts";
+import { STALE_ACTIONS } from "./stale_actions.ts";
 import { bootIfUefi, deleteForGood, removeKeptFiles, undelete, VM_ACTIONS } from "./vm_actions.ts";
 import { type Course, World } from "./world.ts";
 
@@ -30,7 +31,7 @@ const COMMON_ACTIONS = {
   ...FOLD_ACTIONS,
   ...STACK_ACTIONS,
 };
-const LOCAL_ACTIONS = { ...COMMON_ACTIONS, ...LASTING_ACTIONS };
+const LOCAL_ACTIONS = { ...COMMON_ACTIONS, ...LASTING_ACTIONS, ...STALE_ACTIONS };
 /** The model does not follow lasting disks to another site. `roundTripWithOwnFile` takes one there. */
 const TWO_SITE_ACTIONS = { ...COMMON_ACTIONS, ...REPLICA_ACTIONS, ...SITE_ACTIONS };
 const ACTIONS = { ...LOCAL_ACTIONS, ...TWO_SITE_ACTIONS };

@@ -76,8 +76,9 @@ export class World {
     return among[Math.floor(this.random() * among.length)] as T;
   }
 
-  /** Runs `virtx`, which must succeed. Returns its standard output. */
+  /** Runs `virtx`, which must succeed. Returns its standard output, unless it has `--yes`. */
   async run(args: string): Promise<string> {
+    if (await this.#passesUnconfirmed(args)) return "";
     this.history.push(`${this.desk.host.name}: virtx ${args}`);
     return await this.desk.must(`virtx ${args}`);
   }
@@ -85,16 +86,39 @@ export class World {
   /** As `run`, but the client may be killed half-way. The server must finish without it. */
   async runWorkflow(args: string): Promise<void> {
     if (!this.chance(this.course.killRate)) return void await this.run(args);
+    if (await this.#passesUnconfirmed(args)) return;
     this.history.push(`${this.desk.host.name}: virtx ${args}   # killed half-way`);
     if (await runAndKill(this.desk, this.daemon, `virtx ${args}`, this.course.dryRuns)) this.killedClients++;
   }
 
   /** Runs `virtx`, which may refuse. Returns the refusal. */
   async attempt(args: string): Promise<string | undefined> {
+    if (await this.#passesUnconfirmed(args)) return undefined;
     const { code, stdout, stderr } = await this.desk.sh(`virtx ${args}`);
     this.history.push(`${this.desk.host.name}: virtx ${args}   # exit code ${code}`);
     assert.ok(code === 0 || REFUSALS.includes(code), `exit code ${code}: ${stderr}`);
     return code === 0 ? undefined : stderr + stdout;
+  }
+
+  /** Sends a confirmed command without its confirmation first. It must be refused, or lose nothing. */
+  async #passesUnconfirmed(args: string): Promise<boolean> {
+    const unconfirmed = args.replace(" --yes", "");
+    if (unconfirmed === args || await this.attempt(unconfirmed) !== undefined) return false;
+    await this.requireNothingLost();
+    return true;
+  }
+
+  /** For a command whose result the model does not know yet: what it has still exists, in the same VMs. */
+  async requireNothingLost(): Promise<void> {
+    const before = this.model.summary();
+    const after = await this.observe();
+    for (const [uuid, vm] of Object.entries(before.vms)) {
+      const lost = markersOf(vm).difference(markersOf(after.vms[uuid]));
+      assert.deepEqual([...lost], [], `markers that ${vm.name} has lost without a confirmation`);
+      assert.deepEqual(vm.snapshots.filter((name) => !after.vms[uuid]?.snapshots.includes(name)), []);
+    }
+    assert.deepEqual(before.backups.filter((backup) => !after.backups.includes(backup)), []);
+    assert.deepEqual(after.keptFiles, before.keptFiles);
   }
 
   /** Stands in for the guest: gives each disk a new marker, and the variables and TPM of a stopped VM. */
@@ -212,4 +236,8 @@ export class World {
     await this.course.dryRuns.verify();
     assert.deepEqual(await this.observe(), this.model.summary());
   }
+}
+
+function markersOf(vm: VmSummary | undefined): ReadonlySet<string> {
+  return new Set([vm?.disks, vm?.variables, vm?.tpm].join(" ").match(/\bm\d+/g));
 }
