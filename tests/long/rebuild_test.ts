@@ -62,8 +62,9 @@ Deno.test("user-data and kept disks, with snapshots, backups and a replica", asy
         "qemu-io -c 'write -P 7 0 1M' $top",
     );
     await sites.refuses(1, "virtx vm delete db --yes", /disk0.qcow2" would stay without its latest data/);
-    assert.match(await here.must("virtx vm delete db --storage --dry-run 2>&1"), /permanently: one.* two/);
-    await sites.killAt(1, "delete.kept", () => here.sh("virtx vm delete db --storage --yes"));
+    const deletion = "virtx vm delete db --storage --now";
+    assert.match(await here.must(`${deletion} --dry-run 2>&1`), /permanently: one.* two/);
+    await sites.killAt(1, "delete.kept", () => here.sh(`${deletion} --yes`));
     await here.shows("virtx storage kept", /db +data +8/);
     await here.shows(`${create} --dry-run >/dev/null && echo fits`, /fits/);
     await here.must(`${create} && qemu-io -r -c 'read -P 7 0 1M' /vms/ds/db/disk1.qcow2`);

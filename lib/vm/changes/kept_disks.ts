@@ -55,19 +55,14 @@ export function asDeleted(def: Vmdef, alsoDisks: readonly string[] | undefined):
   return { ...def, osdisk: marked(def.osdisk), disks: def.disks.map(marked) };
 }
 
-/** The disks that another VM can only use once their snapshots are merged, and what that loses. */
+/** The disks that another VM can only use once their snapshots are merged, and a list of those. */
 export function keptDisksInSnapshots(
   xml: string,
   def: Vmdef,
-): { readonly paths: readonly string[]; readonly warning?: string } {
+): { readonly paths: readonly string[]; readonly snapshots?: string } {
   const paths = allDisks(def).filter(outlivesVm).map(({ path }) => path)
     .filter((path) => layersOver(xml, path).length > 0 || volumesOf(readTree(xml)).includes(path));
   const names = new Set(paths.flatMap((path) => snapshotsWith(readTree(xml), path)).map(({ name }) => name));
   if (names.size === 0) return { paths };
-  return {
-    paths,
-    warning: `the snapshots of its kept disks are deleted permanently: ${
-      listed([...names].map(quoteIfNeeded))
-    }`,
-  };
+  return { paths, snapshots: listed([...names].map(quoteIfNeeded)) };
 }

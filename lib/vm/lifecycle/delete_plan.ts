@@ -96,6 +96,18 @@ export async function planDelete(
     ? { paths: [] }
     : keptDisksInSnapshots(xml, def);
   const layers = snapshotFiles(xml, def, [...remove.keys(), ...retained, ...merged.paths]);
+  const isFinal = now || deletestorage && o.storage.trash.graceMs === 0;
+  // apply has shown this loss in its plan.
+  if (merged.snapshots !== undefined && !isFinal && !pruned) {
+    const alternative = deletestorage ? msg`, or delete it permanently (--now)` : "";
+    throw new VirtxError(
+      "conflict",
+      msg`Cannot ${o.vms.what(uuid, "delete")}: the trash cannot take the snapshots of its kept disks
+        (${safe(merged.snapshots)}); delete them first (see [virtx snapshot list])${alternative}`,
+    );
+  }
+  const lostSnapshots = merged.snapshots &&
+    msg`the snapshots of its kept disks are deleted permanently: ${safe(merged.snapshots)}`;
   // Until the merge, some of these files have the latest data of a disk that stays.
   const ownLayers = merged.paths.length === 0 ? layers : [];
   const removal: Removal = deletestorage
@@ -150,7 +162,7 @@ export async function planDelete(
   };
   const warnings = [
     ...deviations,
-    ...warningsAbout("vm", [merged.warning && safe(merged.warning), ...destroyed, ...losses]),
+    ...warningsAbout("vm", [lostSnapshots, ...destroyed, ...losses]),
   ];
   // A switchover names its losses by a comparison with the remote.
   const effects = options.hasMoved

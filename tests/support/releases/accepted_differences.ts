@@ -27,6 +27,7 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
     ...[".kind: string", ".lacks: array", ".lacks[]: string", ".place: string", ".taken: string", ": object"]
       .map((fact) => `virtx report -o json: lacks $.vms[].newest.incomplete${fact}`),
     "virtx notify get pulse -o json: lacks $.except[]: string", // a heartbeat no longer has the filler "*"
+    "virtx vm delete wiki --storage --yes -o json: lacks $[].trashuntil: string", // its step is --now
     "virtxd uninstall --downgrade 0.6.0 --dry-run: exits with 64 instead of 1",
   ],
   sites: [],
@@ -61,6 +62,7 @@ const UPGRADE_STEPS: readonly (readonly [RegExp, string])[] = [
   [/--role operator (?=.*--private )(?!.*--net )/, "$&--net any --firewall any "],
   [/team (set|create) \S+ (?!.*--(private|net) )/, "$&--no-private --net any --firewall any "],
   [/vm tag \S+ --remove role/, "$& --yes"],
+  [/vm delete wiki --storage/, "$& --now"], // its kept disk has a snapshot
 ];
 
 export function upgraded(line: string): string {

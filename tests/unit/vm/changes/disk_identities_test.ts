@@ -207,6 +207,21 @@ Deno.test("the identity of a disk", async (t) => {
     assert.deepEqual(await kept("logs"), []);
   });
 
+  await t.step("a deletion only takes the snapshots of a kept disk if it is permanent", async () => {
+    for (const name of ["tidy", "final", "pruned"]) {
+      await virtx(`vm create ${name} ${SMALL} ${DATA}`);
+      await virtx(`snapshot create ${name} monday`);
+    }
+    const refusal = /cannot take the snapshots of its kept disks \(monday\).*snapshot list.*--now/;
+    assert.match(await said("vm delete tidy --storage --yes", 5), refusal);
+    assert.equal((await json("snapshot list tidy")).length, 1);
+    await virtx("snapshot delete tidy monday --yes");
+    await virtx("vm delete tidy --storage --yes");
+    assert.match(await said("vm delete final --storage --now --yes"), /deleted permanently: monday/);
+    await api.request("DELETE", await routeOf("pruned"), { deletestorage: true, pruned: true });
+    for (const name of ["tidy", "final", "pruned"]) assert.equal((await kept(name)).length, 1, name);
+  });
+
   await t.step("an undo keeps the disk that the restore has added", async () => {
     await virtx(`vm create shop ${SMALL} ${DATA}`);
     await virtx("vm backup shop");
