@@ -69,6 +69,13 @@ function connectNic(nic: XmlNode, defined: readonly XmlNode[]): void {
   const net = parseInterface(nic);
   const present = defined.find((one) => parseInterface(one).mac === net.mac);
   if (present !== undefined) {
+    // As for an isolation, the saved memory would connect it.
+    if (isConnected(nic) && !isConnected(present)) {
+      throw new VirtxError(
+        "conflict",
+        safe(`its NIC ${net.mac} was connected then, and is disconnected now`),
+      );
+    }
     nic.set("type", attribute(present, "type"));
     return replace(nic, present, ...NIC_BACKEND);
   }

@@ -4,8 +4,10 @@ import { withRemovedSettings } from "../../model/definition/settings.ts";
 import { DiskDevice, DiskManagement } from "../../model/enums.ts";
 import { disksHeldBy, presentPath } from "../../model/storage/retained_disks.ts";
 import type { SnapshotRecord, SnapshotTree } from "../../model/storage/snapshot_tree.ts";
-import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
+import { allDisks, type Disk, type Net, type Vmdef } from "../../model/vm.ts";
 import { withEarlierFile } from "../../model/definition/former_paths.ts";
+import { matchNets } from "../../model/definition/same_devices.ts";
+import { networkOf } from "../../model/network.ts";
 
 /** For a plain revert: a disk that has replaced one of the snapshot gives way to that again. */
 export function withSnapshotDisks(
@@ -69,10 +71,25 @@ export function savedDefinition(
   const kept = {
     name: now.name,
     custom: now.custom,
+    nets: withPresentProtection(then.nets, now.nets),
     genid: then.genid && (now.genid || "auto"),
     ...now.fs_freeze === false && { fs_freeze: false },
   };
   return { def: withDisks({ ...hardware, ...kept }, disks), missing };
+}
+
+/** A revert must not open a NIC that somebody has filtered or disconnected since. */
+function withPresentProtection(earlier: readonly Net[], present: readonly Net[]): readonly Net[] {
+  const places = matchNets(present, earlier);
+  return earlier.map((net, at) => {
+    const current = present[places[at] ?? -1];
+    if (current === undefined) return net;
+    const { firewall, link } = current;
+    const isFiltered = Boolean(firewall?.length);
+    // Groups only filter on a managed network.
+    if (isFiltered && networkOf(net) === undefined) return current;
+    return { ...net, ...isFiltered && { firewall }, ...link === "down" && { link } };
+  });
 }
 
 /** The request for exactly this definition, also for disks that take the place of others. */

@@ -33,6 +33,13 @@ Deno.test("a drive that was removed is empty, and a NIC stays on its plain bridg
   assert.doesNotMatch(resumed, /x\.iso/);
 });
 
+Deno.test("a guest does not resume with a connection that was cut since", () => {
+  const connected = domain(nic("br0"));
+  const disconnected = connected.replace("</interface>", "<link state='down'/>$&");
+  assert.throws(() => resumedXml(connected, disconnected), /connected then, and is disconnected now/);
+  for (const now of [connected, disconnected]) assert.match(resumedXml(disconnected, now), /state='down'/);
+});
+
 Deno.test("a guest does not resume with what is no longer the VM's", () => {
   assert.throws(
     () => resumedXml(domain(disk("vda", OWN)), domain(disk("vda", "/vms/ds/b.qcow2"))),
