@@ -81,4 +81,13 @@ Deno.test("what the CLI asks a server, and says without an answer", async (t) =>
     assert.equal((await stderrOf("cluster status")).match(/cannot show/g)?.length, 3);
     assert.match(await stderrOf("cluster reboot"), /which hosts are in maintenance/);
   });
+
+  await t.step("a health check fails if the problems cannot be read", async () => {
+    const codeWithout = async (route: RegExp | undefined): Promise<number> => {
+      refusal = route;
+      return (await runInProcess("cluster status", { env })).code;
+    };
+    assert.equal(await codeWithout(undefined), 0);
+    assert.equal(await codeWithout(/\/problems\b/), 1);
+  });
 });

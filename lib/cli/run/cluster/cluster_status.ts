@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { differentStorage } from "../../../client/comparison.ts";
 import { type HostItem, hostNames } from "../../../client/hosts.ts";
-import { ifAnswered, ifKnown, orTell } from "../../../client/optional.ts";
+import { ifAnswered, ifKnown, orTell, type TellUnknown } from "../../../client/optional.ts";
 import { hostSettingsIfKnown, hostStatusesIfKnown } from "../../../client/placement.ts";
 import { poolsIfKnown } from "../../../client/pools.ts";
 import { recertificationText } from "../../../client/recertification.ts";
@@ -39,6 +39,12 @@ const OPEN_TO_ALL =
 export async function run(context: Context): Promise<ExitCode> {
   const cluster = await context.cluster();
   const tell = warningOfUnknown(context);
+  // For a health check, problems that cannot be read are not "none".
+  let areProblemsUnknown = false;
+  const tellOfProblems: TellUnknown = (what, reason) => {
+    areProblemsUnknown = true;
+    tell(what, reason);
+  };
   const [hosts, vms, operations, faults, pools, settings, statuses, plan, listed] = await Promise.all([
     cluster.hosts(),
     cluster.vms(),
@@ -48,7 +54,7 @@ export async function run(context: Context): Promise<ExitCode> {
     hostSettingsIfKnown(cluster, tell),
     hostStatusesIfKnown(cluster, tell),
     ifAnswered(cluster.call("POST /placement/plan", { body: { loseany: 1 }, timeoutMs: PLAN_MS })),
-    ifKnown(orTell(cluster.call("GET /problems"), "the problems", tell)),
+    ifKnown(orTell(cluster.call("GET /problems"), "the problems", tellOfProblems)),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;
@@ -164,7 +170,7 @@ export async function run(context: Context): Promise<ExitCode> {
     status,
     () => renderDetails([{ lines }], context.out.colours),
   );
-  const hasFaults = hasProblems || amiss.length > 0;
+  const hasFaults = hasProblems || areProblemsUnknown || amiss.length > 0;
   const isBad = disordered.length + differing.length + status.silent.length > 0;
   return isBad || hasFaults || pools.some(isAmiss) ? ExitCode.refused : ExitCode.ok;
 }
