@@ -20,6 +20,13 @@ export const EXTRA_IPS_MAX = 32;
 /** How the report begins that a NIC has less protection in another cluster. */
 export const WEAKENING_PREFIX = "the firewall of";
 
+/** How a VM has less protection in another cluster. */
+export interface Weakening {
+  readonly text: string;
+  /** The MAC addresses of the NICs that it is about, or may be. */
+  readonly macs: readonly string[];
+}
+
 export function bridgeOf(network: string): string {
   return BRIDGE_PREFIX + network;
 }

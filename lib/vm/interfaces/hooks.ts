@@ -5,7 +5,7 @@ import type { Recoverable } from "../../diagnostics/recoverable.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import type { ErrorCode } from "../../model/error_codes.ts";
-import type { Assignment } from "../../model/network.ts";
+import type { Assignment, Weakening } from "../../model/network.ts";
 import type { DomainContext } from "../../domain_xml/context.ts";
 import type { VmCreateOptions, Vmdef } from "../../model/vm.ts";
 import type { ManagedNic } from "../../wire/nics.ts";
@@ -36,7 +36,7 @@ export interface ManagedNetworks {
   /** The firewall rules that a VM has in this cluster, as JSON. Undefined if it is on no managed network. */
   protectionOf(def: Vmdef): Promise<unknown>;
   /** How a VM would have less protection here than by another cluster's {@link protectionOf}. */
-  weakenings(protection: unknown, def: Vmdef): Promise<readonly string[]>;
+  weakenings(protection: unknown, def: Vmdef): Promise<readonly Weakening[]>;
   /** The tags by which firewall groups select VMs, as NAME=VALUE. */
   groupTags(): Promise<ReadonlySet<string>>;
   /** The names of the networks that a user may connect VMs to. */

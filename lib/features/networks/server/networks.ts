@@ -4,7 +4,7 @@ import { unlessDefect } from "../../../diagnostics/defect.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { MessageLike } from "../../../model/message.ts";
-import { type Assignment, networkOf } from "../../../model/network.ts";
+import { type Assignment, networkOf, type Weakening } from "../../../model/network.ts";
 import type { CustomField, Vmdef } from "../../../model/vm.ts";
 import type { ManagedNetworks } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
@@ -151,7 +151,7 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
     return new Set(groups.values().flatMap(({ tags }) => tags));
   }
 
-  async weakenings(protection: unknown, def: Vmdef): Promise<readonly string[]> {
+  async weakenings(protection: unknown, def: Vmdef): Promise<readonly Weakening[]> {
     if (protection === undefined) return [];
     return (await import("./protection.ts")).weakenings(protection, def, await this.#objectsFor(def));
   }

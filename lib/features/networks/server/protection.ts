@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Compares what protects a VM in two clusters: by what the rules allow, not by the names of groups. */
-import { networkOf, WEAKENING_PREFIX } from "../../../model/network.ts";
+import { networkOf, type Weakening, WEAKENING_PREFIX } from "../../../model/network.ts";
 import type { Net, Vmdef } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import { given } from "../../../std/given.ts";
@@ -36,10 +36,13 @@ export function protectionOf(def: Vmdef, objects: FirewallObjects): readonly Nic
   return nics.map((nic) => ({ ...nic, filters: digestOf(nic.filters) }));
 }
 
-/** One clause for each NIC that has less protection here. @param told another cluster's protectionOf */
-export function weakenings(told: unknown, def: Vmdef, objects: FirewallObjects): readonly string[] {
+/** One for each NIC that has less protection here. @param told another cluster's protectionOf */
+export function weakenings(told: unknown, def: Vmdef, objects: FirewallObjects): readonly Weakening[] {
   const nics = ProtectionSchema.safeParse(told).data;
-  if (nics === undefined) return ["its firewall may be weaker: the source's rules cannot be read"];
+  if (nics === undefined) {
+    const text = "its firewall may be weaker: the source's rules cannot be read";
+    return [{ text, macs: def.nets.map(({ mac }) => mac) }];
+  }
   const pairs = def.nets.flatMap((net) => {
     const old = nics.find(({ mac }) => mac === net.mac);
     const next = nicProtection(net, def, objects);
@@ -57,7 +60,8 @@ export function weakenings(told: unknown, def: Vmdef, objects: FirewallObjects):
       ...next ? networkLosses(old.network, next.network) : [],
     ];
     const nic = `NIC ${net.mac} on ${networkOf(net) ?? net.name}`;
-    return reasons.length === 0 ? [] : [`${WEAKENING_PREFIX} ${nic} is weaker: ${reasons.join(", and ")}`];
+    const text = `${WEAKENING_PREFIX} ${nic} is weaker: ${reasons.join(", and ")}`;
+    return reasons.length === 0 ? [] : [{ text, macs: [net.mac] }];
   });
 }
 

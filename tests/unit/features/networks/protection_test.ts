@@ -47,7 +47,9 @@ function setUp({ rules, group = "db", tags = ["role=db"], ...more }: Cluster): [
 }
 
 function compare(source: Cluster, target: Cluster): string {
-  return weakenings(JSON.parse(JSON.stringify(protectionOf(...setUp(source)))), ...setUp(target)).join("; ");
+  const all = weakenings(JSON.parse(JSON.stringify(protectionOf(...setUp(source)))), ...setUp(target));
+  for (const { macs } of all) assert.deepEqual(macs, ["52:54:00:00:00:01"]);
+  return all.map(({ text }) => text).join("; ");
 }
 
 const MANY = Array.from({ length: 1_001 }, (_, n) => `10.1.${n >> 8}.${n & 255}`);
@@ -77,7 +79,9 @@ Deno.test("protection: each way in which another cluster lets more through is na
     [{}, { network: { reach: ["10.0.0.0/8"] } }, /private ranges/],
   ];
   for (const [source, target, expected] of cases) assert.match(compare(source, target), expected);
-  assert.match(weakenings([{ mac: 1 }], ...setUp({})).join(), /cannot be read/);
+  const [unreadable] = weakenings([{ mac: 1 }], ...setUp({}));
+  assert.match(unreadable?.text ?? "", /cannot be read/);
+  assert.deepEqual(unreadable?.macs, ["52:54:00:00:00:01"]);
 });
 
 Deno.test("protection: equal or stricter rules pass, however they are named and written", () => {

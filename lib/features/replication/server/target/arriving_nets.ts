@@ -3,7 +3,7 @@
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
 import { isKeptNet } from "../../../../model/definition/kept.ts";
 import { NetType } from "../../../../model/enums.ts";
-import { networkOf } from "../../../../model/network.ts";
+import { networkOf, type Weakening } from "../../../../model/network.ts";
 import type { Net, Vmdef } from "../../../../model/vm.ts";
 import { type Departure, type Past, wasOmitted } from "../../model/departure.ts";
 import {
@@ -76,11 +76,14 @@ export async function firewallLosses(
   xml: string,
   map: Settings["networks"],
   departure: Departure | undefined,
-): Promise<readonly string[]> {
+): Promise<readonly Weakening[]> {
   const { protection, omitted } = readSourceFacts(xml);
   const { def } = parseDomainXml(xml);
   if (!def.nets.some(networkOf)) return [];
-  if (protection === undefined) return ["its firewall may be weaker: the source has not sent its rules"];
+  if (protection === undefined) {
+    const text = "its firewall may be weaker: the source has not sent its rules";
+    return [{ text, macs: def.nets.map(({ mac }) => mac) }];
+  }
   const { nets } = await arrivingNets(site, vm, def, map, { departure, omitted });
   return await site.hooks.networks?.weakenings(protection, { ...def, nets }) ?? [];
 }

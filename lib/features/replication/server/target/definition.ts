@@ -26,7 +26,7 @@ import type { ReplicaStore } from "./store.ts";
 import { NAME_ADVICE } from "../../../../vm/ownership/name_claims.ts";
 import { joined, type Message, messageAt, type MessageLike, msg } from "../../../../model/message.ts";
 import { hasCode } from "../../../../model/message_codes.ts";
-import { networkOf } from "../../../../model/network.ts";
+import { networkOf, type Weakening } from "../../../../model/network.ts";
 
 type Promotion = NonNullable<Replication["promotion"]>;
 type Choices = Pick<Promotion, "name" | "networks" | "paths" | "isSwitchover" | "linksDown">;
@@ -101,14 +101,14 @@ export async function planPromotion(
   // Only a recovery goes on without a NIC's group.
   const [groupless] = isSwitchover ? await site.hooks.networks?.obstacles(vm, vmdef) ?? [] : [];
   if (groupless) throw new VirtxError("conflict", messageAt(groupless, "message"));
-  const losses = await firewallLosses(
+  const weakenings = await firewallLosses(
     site,
     vm,
     latestXml,
     given.latestXml ? settings.networks : networks,
     departure,
   );
-  const linksDown = isSwitchover || given.allow_weaker_firewall ? [] : weakenedNics(losses, sent, def);
+  const linksDown = isSwitchover || given.allow_weaker_firewall ? [] : weakenedNics(weakenings, sent, def);
   const notes = linksDown.map((mac) =>
     `NIC ${mac} is disconnected until you give it link=up; --allow-weaker-firewall leaves it connected`
   );
@@ -117,21 +117,17 @@ export async function planPromotion(
     ...linksDown.length > 0 && { linksDown },
     def,
     xml,
-    losses,
+    losses: weakenings.map(({ text }) => text),
     hindrances,
     warnings: [...new Set([...notes, ...warnings, ...messages])],
   };
 }
 
-/** The MAC addresses of the connected NICs that these losses name. If they name none, any may be meant. */
-function weakenedNics(losses: readonly string[], sent: Vmdef, arrived: Vmdef): string[] {
-  if (losses.length === 0) return [];
-  const managed = sent.nets.filter(networkOf).map(({ mac }) => mac);
-  const named = managed.filter((mac) => losses.some((loss) => loss.includes(mac)));
-  const weakened = named.length > 0 ? named : managed;
-  return arrived.nets.filter(({ mac, link }) => link !== "down" && weakened.includes(mac)).map(({ mac }) =>
-    mac
-  );
+/** The MAC addresses of the connected NICs that had a firewall at the source, and are weaker here. */
+function weakenedNics(weakenings: readonly Weakening[], sent: Vmdef, arrived: Vmdef): string[] {
+  const managed = new Set(sent.nets.filter(networkOf).map(({ mac }) => mac));
+  const weakened = managed.intersection(new Set(weakenings.flatMap(({ macs }) => macs)));
+  return arrived.nets.filter(({ mac, link }) => link !== "down" && weakened.has(mac)).map(({ mac }) => mac);
 }
 
 /** The definition with this cluster's files and networks, and what an import would accept of the rest. */
