@@ -71,9 +71,12 @@ export class DataPlane implements AsyncDisposable {
 
   /** Puts a plan's rules in force, also for open UDP flows. @throws VirtxError */
   async enforce(plan: Plan, facts: Facts): Promise<void> {
-    const { repairs } = this.tables;
+    const { repairs, changesSeen } = this.tables;
     await this.tables.enforce(plan, facts);
-    await this.#transit.follow(this.tables.repairs > repairs);
+    await this.#transit.follow({
+      wasRepaired: this.tables.repairs > repairs,
+      wasChanged: this.tables.changesSeen > changesSeen,
+    });
     this.connections.follow(plan, addressesOf(facts));
   }
 

@@ -26,6 +26,8 @@ export class Tables implements Disposable {
   /** How often the rules were loaded, and how often because of drift. */
   loads = 0;
   repairs = 0;
+  /** How often it has found that some table of the host had been changed. */
+  changesSeen = 0;
   hostFirewall: Omit<AgentNotes, "repaired" | "staleConnections"> = { blockers: [], blocksBridges: false };
   readonly #netlink = new Netlink("netfilter");
   #closesStrays = false;
@@ -55,6 +57,7 @@ export class Tables implements Disposable {
     const wanted = ruleset(plan, facts.routes, tracking, this.#closesStrays, addressesOf(facts));
     const before = this.#generation();
     const isTouched = before !== this.#verified;
+    if (isTouched) this.changesSeen++;
     const isFirst = !this.#listed.includes(TABLES[0]);
     const hasDrifted = isTouched && this.#written !== "" && await list() !== this.#listed;
     const mustLoad = hasDrifted || wanted !== this.#written;

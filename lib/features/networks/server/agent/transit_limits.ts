@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { output, TOOLS } from "../tools.ts";
 import { BRIDGES } from "./rules/syntax.ts";
+import { TABLES } from "./ruleset.ts";
 
 /** How libvirt names the bridges of its networks. */
 export const LIBVIRT_PREFIX = "virbr";
@@ -14,6 +15,7 @@ type Family = (typeof FAMILIES)[number];
  */
 export class TransitLimits {
   #imposed: Set<Family> | undefined;
+  #mustRestore = false;
 
   async impose(family: Family): Promise<void> {
     await output(TOOLS.nft, commands(family));
@@ -26,22 +28,39 @@ export class TransitLimits {
   }
 
   /**
-   * Follows what other programs have done to the tables.
-   * @param wasFlushed whether all rules were removed. Otherwise a table is only gone on purpose
+   * Follows what other programs have done to the tables. One that has gone together with virtxd's other rules
+   * returns with them. One that has gone alone was deleted on purpose, and is forgotten.
    */
-  async follow(wasFlushed: boolean): Promise<void> {
+  async follow(
+    { wasRepaired, wasChanged }: Readonly<Record<"wasRepaired" | "wasChanged", boolean>>,
+  ): Promise<void> {
+    this.#mustRestore ||= wasRepaired;
     const known = await this.#known();
-    for (const family of wasFlushed ? [...known] : []) await this.impose(family);
+    if (this.#mustRestore) {
+      for (const family of [...known]) await this.impose(family);
+      this.#mustRestore = false;
+    } else if (wasChanged) {
+      const tables = await listTables();
+      // Without the others, all rules have just been flushed.
+      if (tables.includes(`table ${TABLES[0]}`)) this.#imposed = new Set(familiesIn(tables));
+    }
   }
 
   async inForce(): Promise<readonly Family[]> {
-    const tables = (await output(TOOLS.nft, "list tables")).split("\n");
-    return FAMILIES.filter((family) => tables.includes(`table ${family} ${TABLE}`));
+    return familiesIn(await listTables());
   }
 
   async #known(): Promise<Set<Family>> {
     return this.#imposed ??= new Set(await this.inForce());
   }
+}
+
+async function listTables(): Promise<readonly string[]> {
+  return (await output(TOOLS.nft, "list tables")).split("\n");
+}
+
+function familiesIn(tables: readonly string[]): readonly Family[] {
+  return FAMILIES.filter((family) => tables.includes(`table ${family} ${TABLE}`));
 }
 
 function commands(family: Family): string {
