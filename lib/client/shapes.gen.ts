@@ -348,7 +348,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   RemoteShareListItem: { name: "string", role: "string" },
   RemoteVm: { uuid: "string", name: "string", remote: "string", since: "number", names: "string[]", macs: "string[]", addresses: "string[]" },
   RemoteVmList: { items: "RemoteVm[]" },
-  Replica: { uuid: "string", synced: "number", late: "boolean", activity: "string", error: "string", error_fields: "MessageFields?", obstacle: "string", obstacle_fields: "MessageFields?", sent: "number", size: "number", points: "ReplicaPoint[]", verified: "number?", difference: "string?", order: "number?", delay: "number?", name: "string", remote: "string", role: "string", generation: "number", losses: "string[]?", sourcestate: "string?", discarded: "number?", keptuntil: "number?", every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}", verify: "number?", startalone: "boolean?" },
+  Replica: { uuid: "string", synced: "number", late: "boolean", activity: "string", error: "string", error_fields: "MessageFields?", obstacle: "string", obstacle_fields: "MessageFields?", sent: "number", size: "number", points: "ReplicaPoint[]", verified: "number?", difference: "string?", order: "number?", delay: "number?", name: "string", remote: "string", role: "string", generation: "number", losses: "string[]?", sourcestate: "string?", atremote: "string?", discarded: "number?", keptuntil: "number?", every: "number", keep: "number", bandwidth: "number", pools: "string{}", networks: "string{}", verify: "number?", startalone: "boolean?" },
   ReplicaList: { items: "Replica[]" },
   ReplicaPoint: { id: "string", taken: "number", suspect: "boolean?", held: "boolean?" },
   ReplicaSynced: { sent: "number" },

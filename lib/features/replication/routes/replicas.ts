@@ -12,6 +12,7 @@ import { keptUntil } from "../model/trash.ts";
 import * as api from "../schema/api.ts";
 import { REPLICATIONS } from "../schema/objects.ts";
 import type { LazyReplicator, Replicator } from "../server/replicator.ts";
+import { presenceAtRemotes } from "../server/source/presence.ts";
 import { ForceQuery } from "./remotes.ts";
 import { sourceFacts } from "../model/source_state.ts";
 import { orderPromotions } from "./batch_order.ts";
@@ -60,13 +61,12 @@ export function addReplicaOperations(context: RouteContext, replicator: LazyRepl
     method: "get",
     path: "/replicas",
     summary: "List the replicated VMs, and the replicas in this cluster",
+    query: api.ReplicaListQuery,
     answers: { 200: { description: "Sorted by name", schema: api.ReplicaList } },
-  }, async ({ request }) => {
-    const { signal } = request;
-    return respondJson(
-      200,
-      await endpoints.onStorage("list the replicas", async () => list(context, await replicator(), signal)),
-    );
+  }, async ({ request: { signal }, query }) => {
+    const read = async (): Promise<z.DataOf<typeof api.ReplicaList>> =>
+      await list(context, await replicator(), signal, query.confirm === "true");
+    return respondJson(200, await endpoints.onStorage("list the replicas", read));
   });
 
   endpoints.add({
@@ -225,11 +225,13 @@ async function list(
   { inventory, forwarder, hostUuid }: RouteContext,
   replicator: Replicator,
   signal: AbortSignal,
+  confirms: boolean,
 ): Promise<z.DataOf<typeof api.ReplicaList>> {
   const { remotes, replications } = replicator.site;
   const known = await remotes.all();
   const names = new Map(known.values().map(({ id, name }) => [id, name]));
   const records = [...(await replications.all()).values()];
+  const presence = confirms ? await presenceAtRemotes(replicator.remotes, records) : undefined;
   const progress = new Map((await progressOf(replicator)).map((item) => [item.uuid, item]));
   const hosts = new Map(records.map((record) => [record.vm, replicator.hostOf(record, known) ?? hostUuid]));
   const others = [...new Set(hosts.values())].flatMap((host) =>
@@ -258,6 +260,7 @@ async function list(
       generation,
       losses,
       sourcestate: receives(role) ? sourceFacts({ generation, source })?.state : undefined,
+      atremote: presence?.get(vm),
       discarded: discardedAt,
       keptuntil: owner ? keptUntil(discardedAt, owner) : undefined,
     };

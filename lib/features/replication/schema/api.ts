@@ -139,6 +139,15 @@ export type Progress = z.DataOf<typeof ProgressSchema>;
 
 export const ProgressList = z.object({ items: z.array(ProgressSchema) }).openapi("ReplicaProgressList");
 
+const PresenceSchema = z.enum(["present", "absent", "unknown"]);
+export type Presence = z.DataOf<typeof PresenceSchema>;
+
+export const ReplicaListQuery = z.strictObject({
+  confirm: z.enum(["true", "false"]).optional().openapi({
+    description: "true: ask the remotes whether they still have the replicas",
+  }),
+});
+
 export const ReplicaList = z.object({
   items: z.array(
     ProgressSchema.extend({
@@ -151,6 +160,8 @@ export const ReplicaList = z.object({
       sourcestate: z.enum(SOURCE_STATES).openapi({
         description: "For a replica here: what its source last reported of the VM",
       }).optional(),
+      atremote: PresenceSchema.optional()
+        .openapi({ description: "At the source, with confirm: whether the remote has the replica now" }),
       discarded: timestamp("For a replica here: when its source deleted it. Missing if it has not")
         .optional(),
       keptuntil: timestamp("When such a replica is deleted. Missing if its remote is gone").optional(),

@@ -3,6 +3,7 @@ import type { AnswerOf, InputOf, Route } from "../../../client/routes.ts";
 import type { BackupList } from "../../../model/api.gen.ts";
 import { isTrusted, judgeBackup, lackedPaths } from "../../../model/storage/backup_verdict.ts";
 import type { Facts, Known, LocalBackup } from "../model/facts.ts";
+import { unlistedBackups } from "../model/unlisted_backups.ts";
 
 const PAGE_SIZE = 250;
 
@@ -32,7 +33,7 @@ export async function gatherFacts(
           : await attempt(() => ask("GET /vaults/{name}/vms", { name: vault.name })),
       }));
     }),
-    attempt(async () => (await ask("GET /replicas", {})).items),
+    attempt(async () => (await ask("GET /replicas", { query: { confirm: true } })).items),
     attempt(async () => (await ask("GET /remotes", {})).items),
     attempt(() => ask("GET /tokens", {}).catch(unless("unimplemented"))),
     attempt(async () => (await ask("GET /users", {}).catch(unless("unimplemented")))?.items ?? []),
@@ -45,7 +46,10 @@ export async function gatherFacts(
     : await attempt(async () => (await ask("GET /cluster/invitations", {})).items);
   const tokens = "value" in tokenList ? { value: tokenList.value?.items ?? [] } : tokenList;
   const logins = { tokens, joinTokens, isUnsecured, users, policy, sso };
-  return { ...known, backups, targets, vaults, replicas, remotes, ...logins };
+  const unlisted = known.hosts.length > 1 && "value" in backups
+    ? unlistedBackups(await attempt(() => ask("GET /storage", {})), backups.value, known.hosts.length)
+    : undefined;
+  return { ...known, backups, unlisted, targets, vaults, replicas, remotes, ...logins };
 }
 
 /** Ignores the answers of a host that lacks a feature, or on which it is not set up. */

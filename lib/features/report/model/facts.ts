@@ -24,6 +24,8 @@ export interface Facts {
   /** Why VMs may be missing from the list. */
   readonly incomplete?: string | undefined;
   readonly backups: Known<{ readonly items: readonly LocalBackup[]; readonly missing: readonly string[] }>;
+  /** Why the other hosts may have backups that are not in that list. */
+  readonly unlisted?: string | undefined;
   readonly targets: Known<
     readonly { readonly target: BackupTarget; readonly backups: Known<readonly OffsiteBackup[]> }[]
   >;

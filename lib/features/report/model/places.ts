@@ -33,6 +33,8 @@ export interface Place {
   readonly isImmutable: boolean | string;
   /** Why it may have more than `copies` and `drills` say. */
   readonly gap?: string | undefined;
+  /** The same for single VMs. */
+  readonly vmGaps?: ReadonlyMap<string, string>;
   /** Whether it records drills. */
   readonly hasDrills?: boolean;
 }
@@ -49,6 +51,7 @@ export function placesOf(facts: Facts): readonly Place[] {
   const lacksOf: LacksOf = (vm, taken) => local.get(`${vm} ${taken}`);
   return [
     localPlace(facts),
+    { isImmutable: false, hasDrills: true, gap: facts.unlisted },
     ...targetPlaces(facts, lacksOf),
     ...vaultPlaces(facts, lacksOf),
     ...replicaPlaces(facts),
@@ -136,7 +139,7 @@ function vaultPlaces({ vaults, now }: Facts, lacksOf: LacksOf): readonly Place[]
  */
 function replicaPlaces({ replicas, remotes }: Facts): readonly Place[] {
   if ("unknown" in replicas) return [{ isImmutable: false, gap: `replicas: ${replicas.unknown}` }];
-  const sent = replicas.value.filter(({ role, synced }) => role === "source" && synced > 0);
+  const sent = replicas.value.filter(({ role, atremote }) => role === "source" && atremote !== "absent");
   return Array.from(Map.groupBy(sent, ({ remote }) => remote), ([place, all]) => {
     const remote = valueOf(remotes)?.find(({ name }) => name === place);
     const mayHoldPoints = "unknown" in remotes ||
@@ -144,12 +147,21 @@ function replicaPlaces({ replicas, remotes }: Facts): readonly Place[] {
     return {
       isImmutable: mayHoldPoints &&
         `only remote ${place} knows which points of a replica it holds in a trash`,
-      copies: new Map(all.map(({ uuid, synced, difference }) => {
-        const unconfirmed = difference
-          ? `replicas at remote ${place} have failed their verification`
-          : undefined;
-        return [uuid, [{ kind: "replica", place, taken: synced, lacks: [], unconfirmed }]];
-      })),
+      // Only the VM's host knows the time, and may be down or have just started.
+      vmGaps: new Map(
+        all.filter(({ synced }) => synced === 0)
+          .map(({ uuid }) => [uuid, `the age of some replicas at remote ${place} is not known`]),
+      ),
+      copies: new Map(
+        all.filter(({ synced }) => synced > 0).map(({ uuid, synced, difference, atremote }) => {
+          const unconfirmed = difference
+            ? `replicas at remote ${place} have failed their verification`
+            : atremote === "present"
+            ? undefined
+            : `remote ${place} has not confirmed that it still has its replicas`;
+          return [uuid, [{ kind: "replica", place, taken: synced, lacks: [], unconfirmed }]];
+        }),
+      ),
     };
   });
 }

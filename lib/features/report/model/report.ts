@@ -50,8 +50,10 @@ export function buildReport(facts: Facts): Report {
   const skippedOf = new Map(oldestFirst?.map(({ vm, skipped }) => [vm, skipped]));
   const vms = facts.vms.map(({ uuid, name }): VmReport => {
     const skipped = skippedOf.get(uuid) ?? [];
-    const undecided = places.flatMap(({ isImmutable, copies, gap }) =>
-      typeof isImmutable === "string" && (gap || copies?.get(uuid)?.length) ? isImmutable : []
+    const undecided = places.flatMap(({ isImmutable, copies, gap, vmGaps }) =>
+      typeof isImmutable === "string" && (gap || vmGaps?.has(uuid) || copies?.get(uuid)?.length)
+        ? isImmutable
+        : []
     );
     const drill = latestOf(places.flatMap(({ drills }) => drills?.get(uuid) ?? []), ({ time }) => time);
     return {
@@ -92,6 +94,7 @@ function copyFinding(
   const unknown = [
     ...new Set([
       ...gapsIn(places),
+      ...places.flatMap(({ vmGaps }) => vmGaps?.get(vm) ?? []),
       ...doubtful.flatMap(({ unconfirmed }) => unconfirmed ?? []),
       ...undecided,
     ]),

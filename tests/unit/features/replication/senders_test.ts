@@ -6,8 +6,11 @@ import type { Replication } from "../../../../lib/features/replication/schema/ob
 import type { Site } from "../../../../lib/features/replication/server/common/site.ts";
 import type { Remotes } from "../../../../lib/features/replication/server/remotes/remotes.ts";
 import type { CycleResult, runCycle } from "../../../../lib/features/replication/server/source/cycle.ts";
+import { presenceAtRemotes } from "../../../../lib/features/replication/server/source/presence.ts";
 import { Senders } from "../../../../lib/features/replication/server/source/senders.ts";
 import { faultsOf, sourceStatus } from "../../../../lib/features/replication/server/status.ts";
+import { Handovers } from "../../../../lib/features/replication/server/source/handovers.ts";
+import { Runstate } from "../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../lib/model/error.ts";
 import { delay } from "../../../../lib/std/delay.ts";
 import { systemTimers } from "../../../../lib/std/timers.ts";
@@ -26,6 +29,7 @@ function scene(vms: readonly string[]) {
     now: 1e12,
     error: undefined as VirtxError | undefined,
     onSession: undefined as (() => void) | undefined,
+    isDeleted: false,
     warnings: 0,
     writes: 0,
   };
@@ -52,7 +56,8 @@ function scene(vms: readonly string[]) {
         },
       },
     } as unknown as Site;
-    const cycle: typeof runCycle = async (_site, _remotes, { vm }, { signal }) => {
+    const cycle: typeof runCycle = async (_site, _remotes, { vm }, { signal, onNoPoint }) => {
+      if (shared.isDeleted) onNoPoint();
       if (shared.error) throw shared.error;
       shared.onSession?.();
       const result = { taken: shared.now, obstacle: "" } as CycleResult;
@@ -73,7 +78,7 @@ function scene(vms: readonly string[]) {
     }
     const problems = (vm: string) =>
       Array.from(faultsOf(site, [status(vm)], []).values(), ({ reason }) => `${reason}`);
-    return { here, queue, status, tick, problems };
+    return { here, queue, senders, status, tick, problems };
   }
   return { shared, host };
 }
@@ -129,6 +134,52 @@ Deno.test("a replica's age follows its VM to another host, and regular cycles st
   await third.tick();
   await third.tick();
   assert.equal(host().status("web").synced, 0, "an outdated time would make it late after a restart");
+});
+
+Deno.test("a replica that was deleted at its remote has no age until it is copied again", async () => {
+  const { shared, host } = scene(["web"]);
+  const { senders, status, tick } = host();
+  await tick();
+  shared.isDeleted = true;
+  shared.error = new VirtxError("unreachable", "no line");
+  await assert.rejects(senders.sync("web"));
+  assert.deepEqual([status("web").synced, status("web").late], [0, false]);
+  shared.error = undefined;
+  await senders.sync("web");
+  assert.equal(status("web").synced, shared.now);
+});
+
+Deno.test("only a remote's own answer confirms a replica", async () => {
+  const { record } = scene(["web"]).host().status("web");
+  const answers = {
+    kept: { role: "replica", generation: 1 },
+    deleted: { role: "none", generation: 0 },
+    promoted: { role: "source", generation: 2 },
+  } as const;
+  const ask = ({ vm }: Replication) =>
+    vm in answers
+      ? Promise.resolve(Object(answers)[vm])
+      : Promise.reject(new VirtxError("unreachable", "no"));
+  const records = [...Object.keys(answers), "silent"].map((vm) => ({ ...record, vm, remote: vm }));
+  const found = await presenceAtRemotes({ ask }, [...records, { ...record, isArmed: false }]);
+  assert.deepEqual(
+    Object.fromEntries(found),
+    { kept: "present", deleted: "absent", promoted: "unknown", silent: "unknown", web: "absent" },
+  );
+});
+
+Deno.test("the check of a switchover refuses a VM with a managed save image", async () => {
+  const { senders, status } = scene(["web"]).host();
+  const site = {
+    vms: {
+      find: () => ({ runstate: Runstate.poweroff }),
+      what: () => "switch over web",
+      nameOf: () => "web",
+    },
+    replications: { of: () => Promise.resolve(status("web").record) },
+    hypervisor: { kept: () => Promise.resolve({ managedSave: true }) },
+  } as unknown as Site;
+  await assert.rejects(new Handovers(site, {} as Remotes, senders).check("web", {}), /managed save image/);
 });
 
 Deno.test("a cycle gives up its session if long work takes its VM before the capture", async () => {

@@ -10,6 +10,7 @@ import { SMALL_VMDEF } from "../../../support/vmdef_examples.ts";
 const NOW = 1_000_000;
 const vm = crypto.randomUUID();
 const NONE = { items: [] };
+const REPLICA = { uuid: vm, role: "source", remote: "b", synced: 40, atremote: "present" };
 const DOWN = new VirtxError("timeout", "no answer");
 
 function backup(taken: number, more = {}) {
@@ -30,7 +31,7 @@ function vault(held: object) {
   };
 }
 
-async function reportOf(answers: Readonly<Record<string, unknown>>, name = "web") {
+async function reportOf(answers: Readonly<Record<string, unknown>>, name = "web", hosts = ["virt1"]) {
   const all: Readonly<Record<string, unknown>> = {
     "GET /oidc": new VirtxError("not_found", "SSO is off"),
     "GET /login/policy": { second_factor: false },
@@ -39,7 +40,7 @@ async function reportOf(answers: Readonly<Record<string, unknown>>, name = "web"
   const ask =
     ((route: string) =>
       all[route] instanceof Error ? Promise.reject(all[route]) : Promise.resolve(all[route] ?? NONE)) as Ask;
-  return buildReport(await gatherFacts(ask, { now: NOW, hosts: ["virt1"], vms: [{ uuid: vm, name }] }));
+  return buildReport(await gatherFacts(ask, { now: NOW, hosts, vms: [{ uuid: vm, name }] }));
 }
 
 /** As "newest, immutable". */
@@ -53,7 +54,7 @@ async function copiesOf(answers: Readonly<Record<string, unknown>>): Promise<str
 
 Deno.test("the report counts only vaults and confirmed locks as out of reach", async () => {
   const local = { "GET /backups": { items: [backup(30, { protected: true })] } };
-  const replica = { "GET /replicas": { items: [{ uuid: vm, role: "source", remote: "b", synced: 40 }] } };
+  const replica = { "GET /replicas": { items: [REPLICA] } };
   assert.equal(await copiesOf({}), "none, none");
   assert.equal(await copiesOf({ ...local, ...replica, ...target({}) }), "replica 40, none");
   assert.equal(
@@ -91,6 +92,41 @@ Deno.test("the report says unknown, not none, where a place has not answered", a
   const { vms, notes } = await reportOf({ "GET /backups": DOWN, "GET /tokens": DOWN });
   assert.equal(vms[0]?.drill.status, "unknown");
   assert.deepEqual(notes, ["Unknown: backups: no answer.", "Unknown: tokens: no answer."]);
+});
+
+Deno.test("the report counts a replica only if its remote has it and its age is known", async () => {
+  const cases = [
+    [{ atremote: "absent" }, "none, none"],
+    [{ atremote: "unknown" }, "unknown, none"],
+    [{ synced: 0 }, "unknown, none"],
+    [{ synced: 0, atremote: "absent" }, "none, none"],
+  ] as const;
+  for (const [more, expected] of cases) {
+    assert.equal(await copiesOf({ "GET /replicas": { items: [{ ...REPLICA, ...more }] } }), expected);
+  }
+});
+
+Deno.test("the report says unknown where only another host may have backups", async () => {
+  const path = "/vms/ds/own";
+  const pools = (kind: string, ...healths: string[]) => ({
+    items: [{ path, kind, hosts: healths.map((health) => ({ health })) }],
+    missing: [],
+  });
+  const ofAnotherVm = { items: [backup(1, { vm: crypto.randomUUID(), pool: path })] };
+  const cases = [
+    [pools("nfs", "ok", "ok"), NONE, "none"],
+    [pools("nfs", "ok", "not_mounted"), NONE, "unknown"],
+    [pools("local", "ok"), NONE, "unknown"],
+    [pools("local", "ok"), ofAnotherVm, "none"],
+    [pools("local", "ok", "ok"), ofAnotherVm, "unknown"],
+    [{ items: [], missing: [{ name: "virt2" }] }, NONE, "unknown"],
+    [DOWN, NONE, "unknown"],
+  ] as const;
+  for (const [storage, backups, status] of cases) {
+    const answers = { "GET /storage": storage, "GET /backups": backups };
+    const { newest, drill } = (await reportOf(answers, "web", ["virt1", "virt2"])).vms[0] ?? assert.fail();
+    assert.deepEqual([newest.status, drill.status], [status, status], JSON.stringify(storage));
+  }
 });
 
 Deno.test("the report has the latest drill of any place, also a failed one", async () => {
@@ -134,7 +170,7 @@ Deno.test("the printed page keeps a VM's name as text", async () => {
 Deno.test("the report does not rule out a remote's trash, unless this cluster's users are admins there", async () => {
   const statusWith = async (remote: object) =>
     (await reportOf({
-      "GET /replicas": { items: [{ uuid: vm, role: "source", remote: "b", synced: 40 }] },
+      "GET /replicas": { items: [REPLICA] },
       "GET /remotes": { items: [{ name: "b", ...remote }] },
     })).vms[0]?.immutable.status;
   assert.equal(await statusWith({ peertrashdays: 0 }), "none");
@@ -198,7 +234,7 @@ Deno.test("each claim of the report changes when it is made false", async () => 
     ...target({ lockdays: 30, lockeduntil: NOW + 1 }, [{ taken: 30, state: "complete", ...one }]),
   });
   const replica = (more: object) => ({
-    "GET /replicas": { items: [{ uuid: vm, role: "source", remote: "b", synced: 40, ...more }] },
+    "GET /replicas": { items: [{ ...REPLICA, ...more }] },
   });
   const truth = {
     ...local({}),

@@ -28,6 +28,8 @@ export interface CycleOptions {
   readonly isSuspended?: boolean | undefined;
   /** See CaptureRequest. */
   readonly isScheduled: boolean;
+  /** Is called if the remote has no point of the VM. */
+  readonly onNoPoint: () => void;
   readonly onVerification: (state: Verification) => void;
   readonly onScanned: TransferOptions["onProgress"];
   readonly beforeComparison: () => void;
@@ -77,6 +79,7 @@ export async function runCycle(
     if (!isAway(error) && !signal.aborted) await remotes.consult(record);
     throw error;
   });
+  if (begun.point === undefined) options.onNoPoint();
   const transfer = new Transfer({
     link,
     session: begun.session,

@@ -45,10 +45,10 @@ class NoTurn extends VirtxError {}
 
 /** What this host knows about sending one VM. */
 export interface Sending {
-  /** When this host began to look after it, UTC milliseconds. */
-  readonly since: number;
+  /** When this host began to look after it, or the time of a replica that is lost. UTC milliseconds. */
+  since: number;
   readonly generation: number;
-  last?: CycleResult;
+  last?: CycleResult | undefined;
   /** On the monotonic clock. */
   dueAt: number;
   /** The cycles in a row that have failed or met other work. */
@@ -215,6 +215,13 @@ export class Senders {
     if (record.synced?.taken !== wanted) this.#storeSynced(record, wanted);
   }
 
+  /** Somebody may have deleted the replica at its remote, and the next copy may take days. */
+  #forgetPoints(record: Replication, state: Sending): void {
+    state.since = state.last?.taken ?? state.since;
+    state.last = undefined;
+    if (record.synced) this.#storeSynced(record, undefined);
+  }
+
   /** The next pass repeats a write that fails, if the VM is still here. */
   #storeSynced(record: Replication, taken: number | undefined): void {
     const { log, work } = this.#site;
@@ -289,6 +296,7 @@ export class Senders {
         isSuspended,
         isScheduled,
         previous: state.last,
+        onNoPoint: () => this.#forgetPoints(record, state),
         onVerification: (verification) => state.verification = verification,
         onScanned(done, total) {
           state.activity = `verifying, ${Math.floor(100 * done / total)}%`;
