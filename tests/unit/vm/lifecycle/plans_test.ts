@@ -2,10 +2,11 @@
 /** A dry run of a create, update, delete or start refuses and warns exactly as the real run does. */
 import assert from "node:assert/strict";
 import type { MessageLike } from "../../../../lib/model/message.ts";
-import { NetModel, NetType } from "../../../../lib/model/enums.ts";
+import { Firmware, NetModel, NetType } from "../../../../lib/model/enums.ts";
 import type { DefinitionVerdict, Vmdef } from "../../../../lib/model/vm.ts";
 import { Registry } from "../../../../lib/registry/registry.ts";
 import { OperationHandle } from "../../../../lib/vm/operations/operation_handle.ts";
+import { replaced } from "../../../support/cli_in_process.ts";
 import { ScriptedPeers } from "../../../support/scripted_peers.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { VmHost } from "../../../support/vm_host.ts";
@@ -154,4 +155,32 @@ Deno.test("a start is refused with its reason where libvirt or QEMU would fail",
       await host.vms.check.boot(vm, BOOT);
     });
   }
+});
+
+Deno.test("the dry run of a start with Secure Boot needs a firmware with Microsoft's keys", async () => {
+  await using host = await VmHost.start();
+  asQemu(host);
+  const { readDir, readTextFile } = Deno;
+  const features = ["secure-boot"];
+  const targets = [{ architecture: host.host.monitor.context(Firmware.uefi).arch, machines: ["*"] }];
+  const isFirmware = (path: string | URL): boolean => String(path).includes("/qemu/firmware");
+  using _offers = replaced(host.host.hypervisor.offers, "lacks", () => Promise.resolve([]));
+  using _names = replaced(Deno, "readDir", async function* (path) {
+    yield* isFirmware(path) ? [{ name: "ovmf.json" } as Deno.DirEntry] : readDir(path);
+  });
+  using _texts = replaced(
+    Deno,
+    "readTextFile",
+    (path, options) =>
+      isFirmware(path)
+        ? Promise.resolve(JSON.stringify({ "interface-types": ["uefi"], features, targets, mapping: {} }))
+        : readTextFile(path, options),
+  );
+  const vmdef = { ...WEB, firmware: Firmware.uefi, secure_boot: true };
+  const obstacles = async (): Promise<string> =>
+    (await host.vms.checkCreate({ vmdef, host: "", starts: true })).obstacles.map(({ message }) => message)
+      .join();
+  assert.match(await obstacles(), /no UEFI firmware with Microsoft's keys/);
+  features.push("enrolled-keys");
+  assert.equal(await obstacles(), "");
 });
