@@ -1,4 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import type { TrashedVm } from "../model/api.gen.ts";
+import { bringsVmBack } from "../model/storage/trash.ts";
 import { HostState } from "../model/enums.ts";
 import { isNotFound, VirtxError } from "../model/error.ts";
 import { isUuid } from "../model/uuid.ts";
@@ -77,10 +79,15 @@ export async function directoryOf(cluster: Cluster, known?: readonly HostItem[])
     } catch (error) {
       if (!isNotFound(error)) throw error;
       requireComplete(ref);
-      const where = await whereAway(ref);
-      throw where
-        ? new VirtxError("no_such_vm", `There is no VM ${JSON.stringify(ref)} here: ${where}`)
-        : error;
+      const absence = `There is no VM ${JSON.stringify(ref)}`;
+      const [where, trashed] = await Promise.all([whereAway(ref), trashedVm(cluster, ref, vms)]);
+      if (where) throw new VirtxError("no_such_vm", `${absence} here: ${where}`);
+      if (trashed === undefined) throw error;
+      const way = `virtx trash restore ${trashed.id}`;
+      throw new VirtxError(
+        "no_such_vm",
+        `${absence}: it was deleted; to get it back from the trash, run ${way}`,
+      );
     }
   };
   return { vms, hosts, hostName, vm, exactVm, host: (ref) => cluster.findHost(ref, hosts), requireComplete };
@@ -97,6 +104,19 @@ export async function deletedNames(cluster: Cluster, vms: readonly VmItem[]): Pr
   const existing = new Set(vms.map(({ uuid }) => uuid));
   return [...trash, ...others.flat().map(({ uuid, name }) => ({ vm: uuid, name }))]
     .filter(({ vm, name }) => name !== "" && !existing.has(vm)).map(({ name }) => name);
+}
+
+/** The latest entry of the trash that would bring back the VM with this name or UUID. */
+async function trashedVm(
+  cluster: Cluster,
+  ref: string,
+  vms: readonly VmItem[],
+): Promise<TrashedVm | undefined> {
+  if (ref === "") return undefined;
+  const trash = await ifAnswered(cluster.call("GET /trash", { timeoutMs: DELETED_LOOKUP_MS }));
+  return trash?.items.findLast((entry) =>
+    bringsVmBack(entry) && [entry.name, entry.vm].includes(ref) && vms.every(({ uuid }) => uuid !== entry.vm)
+  );
 }
 
 /** The UUIDs of the VMs that have this name in any host's libvirt. Hosts that do not answer are ignored. */

@@ -28,6 +28,11 @@ export function trashKindWords(entry: Described): string {
   return WORDS[trashKind(entry)] ?? trashKind(entry);
 }
 
+/** Whether an entry has a deleted VM, and can be restored now. */
+export function bringsVmBack(entry: Described & Pick<TrashedVm, "busy" | "files">): boolean {
+  return trashKind(entry) === "vm" && entry.definition && entry.files.length > 0 && !entry.busy;
+}
+
 /** Whether a VM can swap its disks and state for those of an entry. */
 export function canUndo(entry: Described): boolean {
   return ["restore", "undo", "leftover"].includes(trashKind(entry));

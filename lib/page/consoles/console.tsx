@@ -27,6 +27,11 @@ export function ConsoleScreen(
         icon="screen"
         title={vm ? refusal : "VM not found"}
       >
+        {!vm && (
+          <p>
+            <a href={`/ui/vms/${uuid}`}>See whether the trash has it</a>
+          </p>
+        )}
         <a href="/ui/vms">Show all VMs</a>
       </Empty>
     </main>

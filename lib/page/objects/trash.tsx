@@ -100,7 +100,7 @@ function contentsOf({ files, state }: TrashedVm): string {
   return [files.length > 0 && counted(files.length, "file"), stateWords(state)].filter(Boolean).join(", ");
 }
 
-function mayRestore(entry: TrashedVm): boolean {
+export function mayRestore(entry: TrashedVm): boolean {
   return cluster.mayRestore(entry.vm, { ...entry, custom: entry.custom ?? [] });
 }
 
@@ -116,7 +116,7 @@ async function deniedNics({ id, definition }: TrashedVm, host: string): Promise<
   return [...new Set(subjects.map(({ name }) => name).filter((name) => MAC_ADDRESS.test(name)))];
 }
 
-async function restore(entry: TrashedVm, isAtRemote: boolean): Promise<void> {
+export async function restore(entry: TrashedVm, isAtRemote: boolean): Promise<void> {
   const { id, name, host: last, definition } = entry;
   const options = hostChoices();
   const suggested = cluster.answers(last) ? last : options[0]?.[0] ?? "";

@@ -38,6 +38,7 @@ const PartForm = lazy(async () => (await import("./part_form.tsx")).PartForm);
 const Options = lazy(async () => (await import("./vm_settings.tsx")).OptionsForm);
 const CloudInit = lazy(async () => (await import("./vm_settings.tsx")).CloudInitForm);
 const RestorePoints = lazy(async () => (await import("./restore_points.tsx")).RestorePoints);
+const InTrashNote = lazy(async () => (await import("./in_trash_note.tsx")).InTrashNote);
 const Snapshots = lazy(async () => (await import("./vm_snapshots.tsx")).Snapshots);
 
 /** The forms that have a URL of their own, and the tabs that lead to them. */
@@ -73,6 +74,7 @@ export function VmScreen(
         <Heading title={cluster.otherNames.get(uuid) ?? "No such VM"} above={above} />
         <Empty icon="vm" title="VM not found">
           <p>It may have been deleted, have moved to another server, or be on a host that you may not see.</p>
+          <InTrashNote uuid={uuid} />
           <AuditLink vm={uuid}>See what happened to it</AuditLink>
         </Empty>
       </>

@@ -271,6 +271,9 @@ Deno.test("no command harms an object that was only named by a prefix", async (t
     for (const line of ["vm start web1", `vm get ${names.host}/web1`, "backup restore web1 --name new"]) {
       assert.match((await virtx(line, "y")).stderr, /web1": it was deleted/, line);
     }
+    const [, remedy = ""] = /from the trash, run virtx (.*)/.exec((await virtx("vm get web1")).stderr) ?? [];
+    await must(remedy);
+    await must("vm get web1");
   });
 });
 
