@@ -292,12 +292,12 @@ export const PROBLEM_CODES = {
   nic_disconnected: [
     "warning",
     "NIC is disconnected",
-    msg`Create the firewall groups here, then set the link of the NIC to up; see [virtx vm get]`,
+    msg`Give the NIC a managed network and its firewall groups, then set its link to up; see [virtx vm get]`,
   ],
   nic_unfiltered: [
     "warning",
     "NIC is not filtered",
-    msg`Only NICs on managed networks are filtered; see [virtx vm get]`,
+    msg`Use a managed network, or name its bridge in the custom field virtx.unfiltered; see [virtx vm get]`,
   ],
   notification_failing: [
     "warning",

@@ -97,7 +97,8 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
 
   jobs.add("an unfiltered NIC is adopted", async () => {
     await cli.must(`${CREATE} front --disk size=8MiB --net bridge=br0 --custom tier=front &&
-      virtx firewall create front --tag tier=front`);
+      virtx vm delete front --storage --yes && virtx firewall create front --tag tier=front &&
+      virtx trash restore front`);
     await problems.mends("nic_unfiltered", "Adopt NICs");
   });
 

@@ -8,6 +8,7 @@ import { type CloudInit, type CustomField, type Disk, isTag, isWritten, type Vmd
 import { unlessEmpty } from "./cloud_init.ts";
 import { newPath, provisioningAt } from "./new_paths.ts";
 import { LEASE_FIELD } from "../lease.ts";
+import { UNFILTERED_FIELD } from "./unfiltered_nics.ts";
 import { DRAIN_FIELD, RULE_FIELDS, rulesOf } from "../placement_rules.ts";
 import { STACK_FIELD } from "../stack.ts";
 import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, backupRuleOf } from "../storage/backup.ts";
@@ -98,6 +99,7 @@ export const INHERITANCE: readonly Setting[] = [
     isField: among(START_FIELDS.order, START_FIELDS.delay, DRAIN_FIELD, LEASE_FIELD, IMAGE_FIELD),
     heirs: ALL,
   },
+  { isField: among(UNFILTERED_FIELD), heirs: ALL },
   // It has the original's name in it, so it only counts once the copy is renamed to replace that.
   { isField: among(STACK_FIELD), heirs: ALL },
   { isField: among(TEST_FIELD, IMPORT_FIELD), heirs: [] },

@@ -5,6 +5,7 @@ import { defaultBootOrder } from "../../model/definition/boot_order.ts";
 import { START_FIELDS } from "../../model/definition/start_order.ts";
 import { SMBIOS_FIELDS } from "../../model/hardware.ts";
 import { LEASE_FIELD } from "../../model/lease.ts";
+import { UNFILTERED_FIELD } from "../../model/definition/unfiltered_nics.ts";
 import { DRAIN_FIELD, DRAIN_POLICIES, RULE_FIELDS } from "../../model/placement_rules.ts";
 import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, DEFAULT_KEEP } from "../../model/storage/backup.ts";
 import { vcpus, type Vmdef } from "../../model/vm.ts";
@@ -28,7 +29,7 @@ export function optionGroups(def: Vmdef): readonly SettingGroup[] {
     { title: "CPU", settings: cpu(def) },
     { title: "Rate limits", settings: rateLimits(def) },
     { title: "Placement", settings: placement(def) },
-    { title: "Protection", settings: fieldSettings(def, "Protection") },
+    { title: "Protection", settings: protection(def) },
     { title: "Memory", settings: memory(def), isAdvanced: true },
     { title: "Machine", settings: machine(def), isAdvanced: true },
     { title: "Failures", settings: failures(def), isAdvanced: true },
@@ -118,6 +119,17 @@ function placement(def: Vmdef): readonly Setting[] {
       control: "list",
       suggestions: DRAIN_POLICIES,
       placeholder: "Migrate it live",
+    }),
+  ];
+}
+
+function protection(def: Vmdef): readonly Setting[] {
+  return [
+    ...fieldSettings(def, "Protection"),
+    customSetting(def, UNFILTERED_FIELD, "Unfiltered bridges", {
+      control: "list",
+      placeholder: "None",
+      hint: "Its NICs there stay open, although a firewall group selects it.",
     }),
   ];
 }

@@ -37,6 +37,7 @@ import { ceilSize, floorSize } from "../../model/sizes.ts";
 import { mention, messageAt, type MessageLike, msg, safe, withFields } from "../../model/message.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { guestWarnings } from "./firmware_change.ts";
+import { firewallObstacles } from "./firewall_obstacles.ts";
 import { keepObstacles } from "./kept_disks.ts";
 import { describeFree } from "../../storage/pool_room.ts";
 import { coded } from "../../model/message_codes.ts";
@@ -90,6 +91,7 @@ export class DefinitionChecker {
    * @param duplicateName whether the VM may have the name of another one
    * @param mayBeBases disks that may be backing files of other VMs' images, because the VM only reads them or
    * had them before
+   * @param goesBack whether it is an earlier definition of the VM, as in a revert
    * @param guestMiB the memory that this host has given to the VM's guest
    * @param isConfirmed whether {@link taken} follows with `mayBeBases`, before anything is changed. Then only
    * that call stats the files of all VMs
@@ -108,7 +110,9 @@ export class DefinitionChecker {
       guestMiB = 0,
       arrivesFrom,
       isConfirmed,
+      goesBack = false,
     }: {
+      readonly goesBack?: boolean;
       readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
       readonly guestMiB?: number | undefined;
@@ -168,6 +172,7 @@ export class DefinitionChecker {
         ...this.#cpuModel(def, old),
         ...isRestored || obstacles.length > 0 ? [] : await keepObstacles(this.#o.storage.paths, def, old),
         ...!isRestored && await this.#o.hooks.networks?.obstacles(vm, def, old, isRecovery) || [],
+        ...isRecovery || goesBack ? [] : await firewallObstacles(this.#o.hooks.networks, def, old),
         ...isRestored ? [] : this.#manyVcpus(vm, def, old),
       ],
       misnamed,

@@ -184,6 +184,7 @@ export async function planUpdate(
     duplicateName,
     guestMiB: OFF.includes(found.runstate) ? 0 : found.stats.memory_capacity,
     isConfirmed: !mode.isDryRun,
+    goesBack: goesBack !== undefined,
   });
   const { def } = checked.plan;
   warnings.push(...checked.warnings.filter(({ field }) => !goesBack || !GUEST_FIELDS.includes(field)));

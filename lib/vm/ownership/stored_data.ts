@@ -56,7 +56,7 @@ export class StoredData {
     this.#o = options;
   }
 
-  get owners(): Pick<VmOwners, "of" | "ofAll" | "tagsFor" | "withLastGroups"> {
+  get owners(): Pick<VmOwners, "of" | "ofAll" | "tagsFor" | "withLastGroups" | "withEscapingNicsDown"> {
     return this.#o.vmOwners;
   }
 

@@ -12,8 +12,9 @@ import type { Logger } from "../../diagnostics/log.ts";
 import { parseSummary } from "../../domain_xml/summary.ts";
 import { teamsOf, withTeamsOf } from "../../model/access/teams.ts";
 import type { Scoped, VmScope } from "../../model/access/vm_scope.ts";
+import { escapingNics, UNFILTERED_FIELD } from "../../model/definition/unfiltered_nics.ts";
 import { ignoring } from "../../model/error.ts";
-import type { CustomField, Vmdef } from "../../model/vm.ts";
+import type { CustomField, Net, Vmdef } from "../../model/vm.ts";
 import type { Change } from "../../registry/change.ts";
 import type { VmOwner, VmOwnerRecords } from "../../registry/ownership.ts";
 import { forEachConcurrently } from "../../std/concurrently.ts";
@@ -81,16 +82,29 @@ export class VmOwners {
       const firewall = networkOf(net) && owner.firewalls?.[net.mac];
       return firewall ? { ...net, firewall } : net;
     });
-    const last = await this.#selectingGroups(owner.custom);
-    if (last.length === 0) return { ...earlier, nets };
-    const former = await this.#selectingGroups(earlier.custom);
+    const selecting = await this.#selectingGroups([...owner.custom, ...earlier.custom]);
+    if (!owner.custom.some((tag) => selecting.includes(tag))) return { ...earlier, nets };
+    const last = owner.custom.filter((tag) => selecting.includes(tag) || tag.name === UNFILTERED_FIELD);
     const custom = [
       ...earlier.custom.flatMap((tag) =>
-        last.find(({ name }) => name === tag.name) ?? (former.includes(tag) ? [] : tag)
+        last.find(({ name }) => name === tag.name) ?? (selecting.includes(tag) ? [] : tag)
       ),
       ...last.filter((tag) => earlier.custom.every(({ name }) => name !== tag.name)),
     ];
     return { ...earlier, nets, custom };
+  }
+
+  /**
+   * A restored definition, with the links down of the NICs that would newly escape its firewall groups. A
+   * recovery is not refused for that.
+   * @param before the VM's present definition, or else the one in its backup
+   */
+  async withEscapingNicsDown(restored: Vmdef, before: Vmdef): Promise<Vmdef> {
+    const escaping = await escapingNics(restored, before, async () => await this.#o.groupTags?.());
+    const nets = restored.nets.map((net): Net =>
+      escaping.some((one) => one.net === net) ? { ...net, link: "down" } : net
+    );
+    return { ...restored, nets };
   }
 
   /**

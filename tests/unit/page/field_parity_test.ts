@@ -61,6 +61,7 @@ const SAMPLES: Readonly<Record<string, string>> = {
   "spread": "web",
   "host-tags": "ssd",
   "drain": "restart, postcopy",
+  "unfiltered": "br0, br1",
   "max-memory": "4GiB",
   "machine": "q35",
   "vlan": "20",

@@ -68,7 +68,7 @@ export interface RestoresOptions {
     readonly trash: Pick<Trash, "list">;
     liveRestores(): Promise<Pick<LiveRestores, "plan">>;
   };
-  readonly owners?: Pick<VmOwners, "of" | "tagsFor" | "withLastGroups"> | undefined;
+  readonly owners?: Pick<VmOwners, "of" | "tagsFor" | "withLastGroups" | "withEscapingNicsDown"> | undefined;
 }
 
 interface Planned extends RestorePlan {
@@ -103,7 +103,10 @@ export class Restores {
    * The backup has the VM's last teams and firewall groups, so that a restore undoes neither.
    * @throws VirtxError no_such_backup; conflict: a chosen disk is damaged; storage
    */
-  async source(vm: string, request: RestoreRequest & DiskChoice): Promise<RestoreSource> {
+  async source(
+    vm: string,
+    request: RestoreRequest & DiskChoice,
+  ): Promise<RestoreSource & { readonly asBackedUp: Vmdef }> {
     const { backup: name } = request;
     const all = await this.#o.service.backups();
     // A pool that hangs only matters if the backup may be in it. The full list then fails with the reason.
@@ -119,7 +122,7 @@ export class Restores {
     const owner = await owners?.of(vm);
     const vmdef = await owners?.withLastGroups(backup.vmdef, owner) ?? backup.vmdef;
     const custom = owners?.tagsFor(vmdef.custom, owner) ?? vmdef.custom;
-    return { backup: { ...backup, vmdef: { ...vmdef, custom } }, backups };
+    return { backup: { ...backup, vmdef: { ...vmdef, custom } }, backups, asBackedUp: backup.vmdef };
   }
 
   async checkInPlace(uuid: string, request: InPlaceRequest): Promise<RestoreVerdict> {
@@ -215,7 +218,7 @@ export class Restores {
     requireOriginalOff(source, request, "in place");
     const mark = request.plan?.slice(0, 4) ?? newFileMark();
     const taken = await this.#o.service.pools.takenFor(def.name, request.pool);
-    const plan = planInPlace(def, source, { ...request, taken }, mark);
+    const plan = await this.#failingClosed(planInPlace(def, source, { ...request, taken }, mark), def);
     const before = definitionTag(def);
     const isOff = OFF.includes(runinfo.runstate);
     if (request.live && !isOff && !request.restart) {
@@ -255,7 +258,7 @@ export class Restores {
       ...name === undefined && { uuid: vm },
     });
     const verdictOn = (vmdef: Vmdef): Promise<DefinitionVerdict> => this.#o.vms.checkCreate(creating(vmdef));
-    const whole = validPlan(source, request);
+    const whole = await this.#failingClosed(validPlan(source, request), source.asBackedUp);
     const plan = await fittedToHost(
       request.isolated ? await withoutMissingNetworks(whole, verdictOn) : whole,
       verdictOn,
@@ -268,6 +271,15 @@ export class Restores {
     );
     const creation = { ...creating(plan.vmdef), streams: await this.#streams(plan, request) };
     return { planned: confirmed({ ...plan, losses, source, token }, request), creation };
+  }
+
+  async #failingClosed(plan: RestorePlan, before: Vmdef): Promise<RestorePlan> {
+    const vmdef = await this.#o.owners?.withEscapingNicsDown(plan.vmdef, before) ?? plan.vmdef;
+    const notes = vmdef.nets.filter(({ link }, at) => link !== plan.vmdef.nets[at]?.link)
+      .map(({ name }) =>
+        `the NIC on ${name} is disconnected, since the VM's firewall groups cannot filter it`
+      );
+    return { ...plan, vmdef, notes: [...plan.notes, ...notes] };
   }
 
   /** The disks of a deleted VM expire in the trash, unnoticed by somebody who has the VM back. */

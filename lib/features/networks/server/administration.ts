@@ -17,6 +17,7 @@ import { newNetwork, type Site, takenAddress } from "./settings.ts";
 import { type Holder, isInAny, subnetsOf } from "../model/addresses.ts";
 import { clash, contradiction, idleNatSettings, type NetworkRequest } from "../model/settings.ts";
 import { allRules, peersOf, type Rule, ruleKey } from "../model/rules.ts";
+import { requireFilterable } from "./escaping_vms.ts";
 import { Forwards } from "./forwards.ts";
 import { Inspection } from "./inspection.ts";
 import { tagsIn } from "./membership.ts";
@@ -136,18 +137,18 @@ export class Administration {
   ): Promise<string | undefined> {
     const { firewalls } = this.o;
     const old = (await firewalls.find(name))?.group;
+    const cannot = msg`Cannot ${safe(old ? "change" : "create")} firewall group "${name}"`;
     const had = new Set(old && allRules(old).map(ruleKey));
     const added = allRules({ rules: request.rules ?? [], deny: request.deny }).filter((rule) =>
       !had.has(ruleKey(rule))
     );
     for (const peer of how.defersReferences ? [] : peersOf([{ rules: added }])) {
       const why = peer !== `group:${name}` && await whyUnresolved(this.o, peer);
-      if (why) {
-        throw new VirtxError(
-          "invalid",
-          msg`Cannot ${safe(old ? "change" : "create")} firewall group "${name}": ${why}`,
-        );
-      }
+      if (why) throw new VirtxError("invalid", msg`${cannot}: ${why}`);
+    }
+    // After a disaster, no VM on a managed network starts until the unreadable groups are created again.
+    if (request.tags && !firewalls.stored.gap && !(old && how.mustBeNew)) {
+      await requireFilterable(this.o, { name, tags: request.tags }, old?.tags ?? [], cannot);
     }
     const edit = (now: Firewall | undefined): Firewall => {
       if (now && how.mustBeNew) {

@@ -5,6 +5,7 @@ import { tapOf, unfilteredNics } from "../../../domain_xml/managed_nics.ts";
 import type { DomainSummary } from "../../../domain_xml/mod.ts";
 import { showDomain } from "../../../domain_xml/show.ts";
 import type { LocalDomain } from "../../../host/monitor.ts";
+import { acceptedBridges } from "../../../model/definition/unfiltered_nics.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { type ErrorCode, type FieldIssue, fieldIssue, orRefusal, VirtxError } from "../../../model/error.ts";
 import { type Assignment, bridgeOf, networkOf } from "../../../model/network.ts";
@@ -336,7 +337,8 @@ export class HostNetworks implements AsyncDisposable {
           running: this.#guests.running(domain),
           strays: this.#guests.strays(domain),
         };
-        return nicStates({ uuid, name, tags: tagsIn(custom), ...nets }, host);
+        const fields = { tags: tagsIn(custom), acceptedBridges: acceptedBridges(custom) };
+        return nicStates({ uuid, name, ...fields, ...nets }, host);
       },
     );
   }
@@ -532,8 +534,9 @@ export class HostNetworks implements AsyncDisposable {
     for (
       const [vm, nics] of Map.groupBy(this.#states(plan).filter(({ problem }) => problem), ({ vm }) => vm)
     ) {
+      const areDisconnected = nics.every(({ network, state }) => !network && state === "closed");
       yield {
-        code: "nic_unfiltered",
+        code: areDisconnected ? "nic_disconnected" : "nic_unfiltered",
         subject: `vm:${vm}`,
         reason: joined(nics.map((nic) => messageAt(nic, "problem")), "; "),
         causes: nics.map((nic) => ({ key: nic.mac, reason: messageAt(nic, "problem") })),

@@ -146,9 +146,11 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
     return (await import("./protection.ts")).protectionOf(def, await this.#objectsFor(def));
   }
 
+  /** It reads only new groups, as a start does. Changes to the others are pushed to all hosts. */
   async groupTags(): Promise<ReadonlySet<string>> {
-    const groups = await this.o.firewalls.all(() => undefined);
-    return new Set(groups.values().flatMap(({ tags }) => tags));
+    const { firewalls } = this.o;
+    await firewalls.stored.readNew([]);
+    return new Set(firewalls.cached.values().flatMap(({ tags }) => tags));
   }
 
   async weakenings(protection: unknown, def: Vmdef): Promise<readonly Weakening[]> {

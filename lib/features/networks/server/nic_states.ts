@@ -17,6 +17,8 @@ export interface LocalVm {
   readonly uuid: string;
   readonly name: string;
   readonly tags: readonly string[];
+  /** Where its NICs are unfiltered on purpose. */
+  readonly acceptedBridges: readonly string[];
   readonly defined: readonly Net[];
   /** Undefined if it has no guest. */
   readonly running: readonly Net[] | undefined;
@@ -58,15 +60,17 @@ export function nicStates(vm: LocalVm, { networks, groups, plan }: HostState): r
     const next = vm.defined.find((one) => one.mac === mac);
     const restart = msg`stop and start the VM to apply its pending change`;
     if (!network) {
-      const unapplied = [...new Set([...wanted.keys(), ...next?.firewall ?? []])];
+      const selecting = vm.acceptedBridges.includes(net.name) ? [] : wanted.keys();
+      const unapplied = [...new Set([...selecting, ...next?.firewall ?? []])];
+      if (unapplied.length === 0) return described("open", "", []);
       const move = net.nettype === NetType.bridge && !net.vlan && !net.trunk?.length
         ? msg`run [virtx network adopt ${mention.vm(vm.name, vm.uuid)}]`
         : msg`move it to a managed network`;
       const why = msg`is on ${safe(net.name)}, where firewall group ${unapplied.join(", ")} cannot filter it`;
-      return described(
-        "open",
-        unapplied.length > 0 ? msg`${why}; ${!next || networkOf(next) ? restart : move}` : "",
-      );
+      const remedy = !next || networkOf(next) ? restart : move;
+      return net.link === "down"
+        ? described("closed", msg`is disconnected, and ${why}; ${remedy}`)
+        : described("open", msg`${why}; ${remedy}`);
     }
     if (typeof plan === "string") return described("unknown", msg`has unknown rules: ${plan}`);
     if (vm.strays.includes(mac)) {

@@ -137,8 +137,11 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
     await desk.must(
       "virtx vm create --name plain --host virt2 --memory 64MiB --disk size=1MiB --net bridge=br0 --custom a=b",
     );
+    const group = "virtx firewall create tagged --tag a=b";
+    assert.match((await desk.sh(group)).stderr, /cannot filter the NICs of plain on br0; .*network adopt/s);
+    // The trash brings it back as it was, like a VM from before an upgrade.
+    await desk.must(`virtx vm delete plain --storage --yes && ${group} && virtx trash restore plain`);
     const remedy = /NIC \S+ of plain is on br0, where .* cannot filter it; run virtx network adopt plain/;
-    assert.match((await desk.sh("virtx firewall create tagged --tag a=b")).stderr, remedy);
     await desk.shows("virtx problem list -o json || true", remedy);
     const create = "virtx vm create --host virt1 --memory 64MiB --disk size=1MiB --name";
     await desk.must(`${create} twin --net bridge=br0 --start --cpu-model maximum`);

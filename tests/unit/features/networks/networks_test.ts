@@ -393,6 +393,44 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     await virtx("vm delete back --storage --now --yes");
   });
 
+  await step(
+    "no change leaves a selected VM's NIC on a plain bridge open, unless the VM says so",
+    async () => {
+      const open = /selects the tag role=late, but cannot filter a NIC on br0; .* virtx.unfiltered=br0/;
+      await refused(`${CREATE} gate --net lan --net bridge=br0 --tag role=late`, open);
+      await virtx(`${CREATE} gate --net lan --net bridge=br0,name=wan --tag role=gate`);
+      await virtx("vm backup gate");
+      await refused("vm tag gate --set role=late", open);
+      await refused("firewall create gate --tag role=gate", /cannot filter the NICs of gate on br0/);
+      await refused("firewall update late --tag role=gate", /cannot filter the NICs of gate on br0/);
+      await virtx("vm update gate --tag role=late --custom virtx.unfiltered=br0");
+      assert.match(await virtx("vm get gate"), /on br0: open\n/);
+      await refused("vm update gate --net bridge=br1", /on br1; .* virtx.unfiltered=br0,br1/);
+      await refused("vm update gate --remove-tag virtx.unfiltered", open);
+      await virtx("vm update gate --remove-tag virtx.unfiltered --net name=wan,link=down");
+      await refused("vm update gate --net name=wan,link=up", open);
+
+      await virtx("vm delete gate --storage --now --yes");
+      assert.match(await virtx("backup restore gate"), /NIC on br0 is disconnected/);
+      assert.match(await virtx("vm export gate"), /link: down/);
+      await shows(() => virtx("problem list -o json"), /nic_disconnected/);
+      await virtx("vm delete gate --storage --now --yes");
+    },
+  );
+
+  await step("a deleted table for transit stays deleted, unlike a flushed one", async () => {
+    const afterFlush = async (): Promise<string> => {
+      await inside("nft flush ruleset");
+      await shows(rules, /table bridge virtxd /);
+      await virtx("vm get web"); // waits for the agent
+      return await rules();
+    };
+    assert.match(await afterFlush(), /table ip virtxd-transit/);
+    await inside("nft delete table ip virtxd-transit");
+    await virtx("vm get web");
+    assert.doesNotMatch(await afterFlush(), /table ip virtxd-transit/);
+  });
+
   await step("deleting the last network leaves nothing on the host", async () => {
     await virtx("vm kill web copy --yes");
     await virtx("vm delete web db copy --yes");
