@@ -340,7 +340,7 @@ export class BackupSchedule {
       const limits = {
         chainMax: keepTotal(keepOf(plan)),
         bandwidthMiB: job?.bandwidth,
-        mustStage: job && !job.allowstall,
+        mustStage: !job?.allowstall,
         compress: job?.compress,
         fullEvery: job?.fullevery,
         compareEvery: COMPARE_EVERY,

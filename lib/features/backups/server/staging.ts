@@ -93,7 +93,12 @@ export async function planStages(
     }
     if (own !== target && (stage?.pool ?? target) === target) {
       const risk = msg`a hung backup pool would stall the guest, because ${why}`;
-      if (mustStage) throw new VirtxError("no_space", msg`${risk}; --allow-stall accepts that`);
+      if (mustStage) {
+        throw new VirtxError(
+          "no_space",
+          msg`${risk}; a job or a manual backup accepts that with --allow-stall`,
+        );
+      }
       warn(risk);
     }
     if (!stage && (compress || isTemporary)) {
