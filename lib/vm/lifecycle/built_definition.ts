@@ -29,9 +29,9 @@ export async function builtDefinition(
   const warnings: FieldIssue[] = [];
   // A replica brings its user-data in its XML.
   const given = request.arrivesFrom ? withoutHiddenUserData(request.vmdef) : request.vmdef;
-  // A copy of a VM keeps its schedule as it is.
-  const isCopy = request.arrivesFrom !== undefined || source.hasExisted && request.ova === undefined;
-  const requested = isCopy ? given : await withBackupPool(given, undefined, o.storage.pools);
+  // A schedule that a copy inherits keeps its pool. A replica has no other.
+  const original = request.arrivesFrom ? given : await source.original?.();
+  const requested = await withBackupPool(given, original, o.storage.pools);
   const userData = await planUserData(o.storage.tpm, requested, source.userData, {
     isDryRun,
     control: collectInto(warnings, "vmdef.user_data"),

@@ -10,7 +10,7 @@ import { inheritedInstance } from "../../model/definition/cloud_init_documents.t
 import { changesFirmware } from "../../model/definition/firmware.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { Firmware } from "../../model/enums.ts";
-import type { FieldIssue } from "../../model/error.ts";
+import { type FieldIssue, ignoring } from "../../model/error.ts";
 import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { type BackedUpDisk, restoredFrom } from "../../model/storage/backup.ts";
 import { isFromProxmox } from "../../model/storage/ova.ts";
@@ -24,7 +24,7 @@ import {
 import { onStorage } from "../../posix/storage_error.ts";
 import type { NewDisk } from "../../storage/drivers/driver.ts";
 import type { Storage } from "../../storage/host/storage.ts";
-import type { StoredVm } from "../../storage/stored_vmdef.ts";
+import { type StoredVm, storedVmdef } from "../../storage/stored_vmdef.ts";
 import { subjectOf } from "../associations/associations.ts";
 import type { Predecessor } from "../associations/succession.ts";
 import type { ChangePlan } from "../changes/change_plan.ts";
@@ -62,6 +62,8 @@ export interface CreateSource {
   /** Whether it was made for another host or QEMU, and gets the nearest hardware that this one has. */
   readonly takesSubstitutes?: boolean;
   readonly userData?: StoredUserData | undefined;
+  /** The definition of the VM that it is a copy of. */
+  original?(): Vmdef | Promise<Vmdef | undefined>;
   /** Tells the disks where their content is, if their `source` alone does not. */
   withContents?(def: Vmdef): Vmdef;
   /** The warnings that hold even if the definition is refused. */
@@ -190,6 +192,7 @@ function cloneSource(o: CreateSourceOptions, uuid: string, original: Original, m
   return {
     hasExisted: true,
     userData: userDataIn(original.xml),
+    original: () => parseDomainXml(original.xml).def,
     warnings: (clone, def) => original.warnings(clone, def),
     async plan({ uuid: clone, def, provision, context }) {
       const draft = {
@@ -228,6 +231,7 @@ function snapshotSource(
     hasExisted: true,
     takesSubstitutes: true,
     userData: machine.userData,
+    original: () => machine.def,
     withContents(def) {
       const [osdisk = def.osdisk, ...disks] = allDisks(def).map(withContent);
       return { ...def, osdisk, disks };
@@ -258,6 +262,14 @@ function snapshotSource(
 function backupSource(o: CreateSourceOptions, from: BackedUpDisk): CreateSource {
   return {
     takesSubstitutes: true,
+    original: () =>
+      onStorage(msg`Cannot restore backup ${from.name}`, async () => {
+        // The plan for the disks reports a backup that is missing.
+        const backup = await (await o.storage.backups()).find(from.vm, from.name).catch(
+          ignoring("not_found"),
+        );
+        return backup && storedVmdef(backup.manifest.vmdef);
+      }),
     async plan({ uuid, def, context }) {
       const { fittedToLibvirt, planRestore } = await import("../changes/restoring.ts");
       let operation: OperationControl | undefined;
