@@ -23,6 +23,11 @@ export const PROBLEM_CODES = {
     "Audit log cannot be written",
     msg`Free space in /var/lib/virtxd on the host`,
   ],
+  backup_beside_disks: [
+    "warning",
+    "Backups bypass the pool for backups",
+    msg`Choose the pool for backups in the settings of these jobs and VMs, or mute this problem`,
+  ],
   backup_damaged: [
     "critical",
     "Backup is damaged",

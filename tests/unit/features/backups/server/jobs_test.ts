@@ -4,7 +4,12 @@ import { Runstate } from "../../../../../lib/model/enums.ts";
 import { VirtxError } from "../../../../../lib/model/error.ts";
 import { WorkSlots } from "../../../../../lib/registry/work_slots.ts";
 import type { Track } from "../../../../../lib/features/backups/server/plans.ts";
+import { Health } from "../../../../../lib/diagnostics/health.ts";
+import { reportBackupsBesideDisks } from "../../../../../lib/features/backups/server/beside_disks.ts";
 import { replaced } from "../../../../support/cli_in_process.ts";
+import { planNewVm } from "../../../../../lib/features/backups/model/restore/new_vm.ts";
+import { backupRuleOf } from "../../../../../lib/model/storage/backup.ts";
+import { diskAt } from "../../../../support/shared_storage.ts";
 import { jobSite, track } from "./job_site.ts";
 
 Deno.test("jobs and a VM's own schedule run when due, and each prunes only its own backups", async () => {
@@ -47,6 +52,62 @@ Deno.test("jobs and a VM's own schedule run when due, and each prunes only its o
   site.pass(24);
   await restarted.backupService.backUp(track);
   assert.equal(await list(web), "01 manual, 02 fri, 06 all, 06 fri, 06 own, 07 all");
+});
+
+Deno.test("schedules: a VM's own never risks a stall, and only a copy's new one gets the default", async () => {
+  await using site = await jobSite();
+  const { vms, storage, host: { hypervisor, monitor } } = site.host;
+  const every = { name: "virtx.backup-every", value: "1d" };
+  const poolField = { name: "virtx.backup-pool", value: "/vms" };
+  const plain = await site.create("plain");
+  const old = await site.create("old", [every, poolField]);
+  // Earlier releases stored no pool.
+  const xml = await hypervisor.definition(old);
+  await hypervisor.define(xml.replace(poolField.name, "place"), xml);
+  await monitor.refresh(old);
+
+  const take = site.backups.take.bind(site.backups);
+  const mustStage: unknown[] = [];
+  site.backups.take = (vm, request, control) => {
+    mustStage.push(request.mustStage);
+    return take(vm, request, control);
+  };
+  await site.backupService.backUp(track);
+  assert.deepEqual(mustStage, [true]);
+
+  const poolOf = async (vm: string) => backupRuleOf((await vms.get(vm)).def.custom)?.pool;
+  const backups = await site.backups.list(old);
+  const { vmdef } = planNewVm({ backup: backups[0] ?? assert.fail(), backups }, { name: "restored" });
+  assert.equal(await poolOf(await vms.create({ vmdef, host: "" })), "/vms");
+  storage.pools.forBackups = () => Promise.resolve(["/vms/ds/nas"]);
+  for (const [name, original, pool] of [["new", plain, "/vms/ds/nas"], ["kept", old, "/vms"]] as const) {
+    const { def } = await vms.get(original);
+    const osdisk = diskAt(`/vms/ds/${name}.raw`, { size: 4, source: def.osdisk.path });
+    const clone = { ...def, name, osdisk, custom: [every] };
+    assert.equal(await poolOf(await vms.create({ vmdef: clone, host: "", clone_of: original })), pool);
+  }
+});
+
+Deno.test("all that back up to /vms beside a pool for backups are one warning", async () => {
+  const health = new Health();
+  const jobs = [
+    { name: "night", pool: "/vms", enabled: true },
+    { name: "off", pool: "/vms", enabled: false },
+    { name: "safe", pool: "/vms/ds/nas", enabled: true },
+  ];
+  const vms = [
+    { name: "web", custom: [{ name: "virtx.backup-every", value: "1d" }] },
+    { name: "db", custom: [] },
+  ];
+  const reasons = async (...pools: string[]): Promise<readonly string[]> => {
+    await reportBackupsBesideDisks(jobs, vms, { forBackups: () => Promise.resolve(pools) }, health);
+    return health.conditions.map(({ reason }) => String(reason));
+  };
+  assert.match(
+    (await reasons("/vms/ds/nas")).join(),
+    /^the backups of job "night"(,| and) VM "web" go to [^"]*$/,
+  );
+  assert.deepEqual(await reasons(), []);
 });
 
 Deno.test("a failing job stays overdue and reported until it succeeds", async () => {
