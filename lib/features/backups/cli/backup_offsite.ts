@@ -83,7 +83,7 @@ export async function fetchBackups(context: Context, input: Input): Promise<Exit
     const state = offsiteState(latest);
     const good = group.findLast((one) => isGood(offsiteState(one)) && one.cluster === cluster);
     const refusal = needsNaming(state) && !input.flag("backup")
-      ? unnamedError(name, latest.name, state, good?.name)
+      ? unnamedError(name, latest.name, state, good?.name, "--backup")
       : undefined;
     return { uuid, name, backup: latest.name, snapshot, refusal };
   });

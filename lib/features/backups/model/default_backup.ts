@@ -30,9 +30,17 @@ export function needsNaming(state: BackupState): boolean {
 /**
  * @param why what is wrong with the backup
  * @param good the name of the latest one without a fault
+ * @param flag by which the command takes the name, unless that is an argument
  */
-export function unnamedError(vm: string, backup: string, why: string, good: string | undefined): VirtxError {
-  const way = good ? `name it, or the latest good one, ${good}` : "there is no good one, so name it";
+export function unnamedError(
+  vm: string,
+  backup: string,
+  why: string,
+  good: string | undefined,
+  flag?: string,
+): VirtxError {
+  const naming = flag ? `name it with ${flag}` : "name it";
+  const way = good ? `${naming}, or the latest good one, ${good}` : `there is no good one, so ${naming}`;
   return new VirtxError("conflict", `Backup ${backup} of VM "${vm}" is ${why}; ${way}`);
 }
 

@@ -25,6 +25,7 @@ import { callsInTurn } from "../../../page/parts/in_turn.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import { capitalised } from "../../../page/parts/states.tsx";
 import { riskOfTwins } from "../model/restore/risks.ts";
+import { verifying } from "./verification.ts";
 import { useState } from "preact/hooks";
 import { useFateOfFiles } from "../../../page/live/trash_hours.ts";
 
@@ -267,7 +268,7 @@ export function verify(backup: Backup): void {
     plan: ({ how }) =>
       how === "read"
         ? {
-          call: call("POST /vms/{uuid}/backups/verify", { uuid, query }),
+          call: verifying(backup),
           words: ["backup", "verify", vmWord(backup), "--backup", name],
           effects: [
             "The backup and those that it builds on are read in full, and compared with their checksums.",
@@ -292,7 +293,7 @@ export function verify(backup: Backup): void {
 export function verifyAll(backups: readonly Backup[]): void {
   const calls = backups.map((backup) => ({
     name: `that of ${vmNameOf(backup)}`,
-    call: call("POST /vms/{uuid}/backups/verify", { uuid: backup.vm, query: { name: backup.name } }),
+    call: verifying(backup),
   }));
   showForm({
     title: `Verify the latest ${backups.length === 1 ? "backup" : "backups"} of ${
