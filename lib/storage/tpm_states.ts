@@ -42,6 +42,8 @@ interface Copy {
 export class TpmStates {
   /** Set in a secured cluster. */
   cipher: TpmCipher | undefined;
+  /** Whether every host can read encrypted state in a backup. */
+  mayEncryptBackups: () => boolean = () => false;
   readonly #local = new LocalFiles();
   readonly #turns = new KeyedMutex();
 

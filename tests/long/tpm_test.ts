@@ -25,6 +25,7 @@ Deno.test("a guest finds the contents of its TPM", async (t) => {
   const before = await one.must(hardware);
   await writeTpm(guest, "backup");
   assert.doesNotMatch(await one.must("virtx vm backup web1 2>&1"), /TPM/);
+  assert.doesNotMatch(await one.must(`ls /vms/ds/.virtxd/backups/${guest.uuid}/*`), /permall/);
 
   await step("after a cold migration, also if virsh starts it", async () => {
     await writeTpm(guest, "cold");

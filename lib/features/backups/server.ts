@@ -65,6 +65,7 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
     const vaults = new VaultService(service, vaultHost(host));
     host.apiPorts.isVault = async () => (await vaults.objects.all()).values().some(({ source }) => source);
     hooks.foreignVmName = (vm) => vaults.nameOf(vm);
+    storage.tpm.mayEncryptBackups = () => readsSealedBackups(host);
     service.registerRecovery(hooks);
     addBackupMetrics(metrics, monitor, service);
     registerJobs(host, service, vaults);
@@ -117,6 +118,13 @@ export const backupsFeature: ServerFeature<BackupService & { readonly vaults: Va
     addVaultProtocolOperations(api, () => vaults.load());
   },
 };
+
+/** A host of 0.7.0 would restore such a backup without its TPM state. */
+function readsSealedBackups({ core: { hostUuid, cluster } }: FeatureHost): boolean {
+  return Iterator.from(cluster?.hosts() ?? []).every(({ peer }) =>
+    peer.uuid === hostUuid || peer.prototype || peer.capabilities.has("sealed_backups")
+  );
+}
 
 function clusterServices({ core, context: { directories } }: FeatureHost): BackupServices {
   const { hostUuid, kinds, tree, files, storage, inventory } = core;

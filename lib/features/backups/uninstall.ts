@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requestFor } from "../../client/routes.ts";
+import { PREVIOUS_VERSION } from "../../model/cluster/previous_release.ts";
+import { SHARED_ROOT } from "../../model/paths.ts";
+import { TPM_FILES } from "../../model/storage/backup.ts";
 import { diskRef, formatAt } from "../../model/storage/disk_ref.ts";
 import { allDisks } from "../../model/vm.ts";
 import { type Dependency, namesOf } from "../../setup/uninstall/dependency.ts";
@@ -29,6 +32,23 @@ export const BACKUPS_DEPENDENCIES: readonly Dependency[] = [
   },
   {
     matters: "libvirt",
+    kind: "warning",
+    what: "VMs with TPM state in backups on /vms",
+    effect: "Only virtxd can decrypt that state.",
+    todo: "Keep what `virtx backup download` gives you.",
+    find: vmsWithSealedBackups,
+  },
+  {
+    matters: PREVIOUS_VERSION,
+    capabilities: ["sealed_backups"],
+    kind: "warning",
+    what: "VMs with TPM state in backups on /vms",
+    effect: "That version cannot decrypt it, and restores or uploads these backups without it.",
+    todo: "Back these VMs up again after the downgrade.",
+    find: vmsWithSealedBackups,
+  },
+  {
+    matters: "libvirt",
     kind: "trace",
     what: "Dirty bitmaps and RBD snapshots of backups",
     async find(host) {
@@ -52,6 +72,15 @@ export const BACKUPS_DEPENDENCIES: readonly Dependency[] = [
 
 function vaults(host: HostSurvey): Promise<readonly string[]> {
   return host.ifSecured("GET /vaults", namesOf);
+}
+
+function vmsWithSealedBackups(host: HostSurvey): Promise<readonly string[]> {
+  return host.ifSecured("GET /backups", ({ items }) =>
+    items
+      .filter(({ pool, includes }) =>
+        pool === SHARED_ROOT && TPM_FILES.some((name) => includes?.includes(name))
+      )
+      .map(({ vmdef }) => vmdef.name));
 }
 
 /** The VMs that can have bitmaps or backup snapshots. Those of deleted backups may be left, so all count. */

@@ -16,4 +16,6 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   "first_switchover",
   "nfs_mounts",
   "job_drills",
+  // 0.8.0
+  "sealed_backups",
 ];

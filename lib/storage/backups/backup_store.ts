@@ -68,6 +68,7 @@ export class BackupStore extends BackupCatalog {
   writtenMiB: BackupWriter["writtenMiB"] = (...args) => this.#writer.writtenMiB(...args);
   stagedMiB: BackupWriter["stagedMiB"] = (...args) => this.#writer.stagedMiB(...args);
   discardStages: BackupWriter["discardStages"] = (...args) => this.#writer.discardStages(...args);
+  saveState: BackupWriter["saveState"] = (...args) => this.#writer.saveState(...args);
   finish: BackupWriter["finish"] = (...args) => this.#writer.finish(...args);
   recordTest: BackupWriter["recordTest"] = (...args) => this.#writer.recordTest(...args);
 

@@ -34,6 +34,7 @@ import {
   type StoredBackup,
   UPLOADED,
 } from "./layout.ts";
+import type { TpmSealer } from "./tpm_files.ts";
 import { ifDamaged } from "./damage.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { StreamPins } from "../streams/stream_pins.ts";
@@ -56,6 +57,7 @@ export interface BackupStoreOptions {
   readonly qemuImg: QemuImg;
   readonly alerts: BackupAlerts;
   readonly pins: Pick<StreamPins, "needing">;
+  readonly tpm: TpmSealer;
   readonly log: Logger;
   readonly fault?: FaultHook | undefined;
 }

@@ -9,6 +9,7 @@ import { mapConcurrently } from "../../std/concurrently.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { PARALLEL_READS } from "./backup_history.ts";
 import { StoredTest } from "./backup_manifest.ts";
+import { STORED_STATE_FILES, storedName } from "./tpm_files.ts";
 import { mispairing } from "./pairing.ts";
 import { storedVmdef } from "../stored_vmdef.ts";
 import {
@@ -100,7 +101,9 @@ export class BackupChains {
       );
       const tested = await this.#readMarker(backup, TESTED, MANIFEST_MAX_BYTES);
       const test = tested && StoredTest.safeParse(parseIfJson(tested)).data;
-      const includes = STATE_FILES.filter((name) => backup.manifest.checksums?.[name]);
+      const includes = STATE_FILES.filter((name) =>
+        backup.manifest.checksums?.[storedName(backup.manifest, name)]
+      );
       const state = { flaw, checksums, verified, includes, job, ...doubt && { doubt }, ...test && { test } };
       const note = new TextDecoder().decode(await this.#readMarker(backup, NOTE, 4 * BACKUP_NOTE_MAX));
       const origin = new TextDecoder().decode(await this.#readMarker(backup, FETCHED, ORIGIN_MAX_BYTES));
@@ -194,7 +197,7 @@ export class BackupChains {
   ): Promise<readonly BackupFile[]> {
     const chain: BackupFile[] = [];
     let doubt: string | undefined;
-    for (const name of [MANIFEST, ...acceptsDamage ? [] : STATE_FILES]) requireUndamaged(backup, name);
+    for (const name of [MANIFEST, ...acceptsDamage ? [] : STORED_STATE_FILES]) requireUndamaged(backup, name);
     for (let at = backup; chain.length < FOLDED_CHAIN_MAX;) {
       const index = at.manifest.disks.findIndex((disk) => disk.path === path);
       const disk = at.manifest.disks[index];

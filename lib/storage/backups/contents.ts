@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extent } from "../../model/api.gen.ts";
-import { STATE_FILES } from "../../model/storage/backup.ts";
 import { joinedRanges, totalBytes } from "../../model/storage/disk_ranges.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
@@ -26,6 +25,7 @@ import { type BackupChains } from "./chains.ts";
 import { type BackupIntegrity } from "./integrity.ts";
 import type { BackupHolds } from "./holds.ts";
 import { mapConcurrently } from "../../std/concurrently.ts";
+import { STORED_STATE_FILES, storedName } from "./tpm_files.ts";
 import { PARALLEL_READS } from "./backup_history.ts";
 
 /** Twice the largest UEFI variables. */
@@ -59,7 +59,7 @@ export class BackupContents {
     const [top, ...bases] = parts as [MeasuredContent, ...MeasuredContent[]];
     const physicalMiB = Math.min(toMiB(top.bytes), parts.reduce((sum, part) => sum + part.physicalMiB, 0));
     const verify = async (signal?: AbortSignal) => {
-      const state = this.#o.integrity.filesOf(backup).filter(({ name }) => STATE_FILES.includes(name));
+      const state = this.#o.integrity.filesOf(backup).filter(({ name }) => STORED_STATE_FILES.includes(name));
       for (const one of [...state, ...chain]) {
         if (!await this.#o.integrity.matches(one, { signal })) throw await this.#o.integrity.condemn(one);
       }
@@ -150,11 +150,25 @@ export class BackupContents {
     return await catalog.guard(backup, (signal) => qemuImg.isIdentical(saved, disk, signal), signal);
   }
 
-  /** Reads a file beside the disks, if the backup has it. @throws VirtxError conflict: it is damaged */
+  /**
+   * Reads a file beside the disks, if the backup has it. TPM state is plain.
+   * @throws VirtxError conflict: it is damaged, or this cluster lacks its key
+   */
   async readState(backup: StoredBackup, name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
-    const one = { backup, name, file: this.#o.catalog.file(backup, name) };
+    const stored = storedName(backup.manifest, name);
+    const one = { backup, name: stored, file: this.#o.catalog.file(backup, stored) };
     if (!await this.#o.integrity.matches(one, {})) throw await this.#o.integrity.condemn(one);
-    return await this.#o.tree.files.read(one.file, STATE_MAX_BYTES);
+    const content = await this.#o.tree.files.read(one.file, STATE_MAX_BYTES);
+    if (content === undefined || stored === name) return content;
+    return await this.#o.tpm.unseal(backup.vm, content).catch((error) => {
+      if (!isConflict(error)) throw error;
+      throw new VirtxError(
+        "conflict",
+        msg`the TPM state of backup ${backup.name} is encrypted with a key that this cluster lacks; a restore
+          with --salvage does without it`,
+        { cause: error },
+      );
+    });
   }
 
   /**

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { type BackupTest, type Extent } from "../../model/api.gen.ts";
-import { DRILL_PICTURE, STATE_FILES } from "../../model/storage/backup.ts";
+import { DRILL_PICTURE } from "../../model/storage/backup.ts";
 import { nextName } from "../../model/storage/backup_order.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
@@ -27,6 +27,7 @@ import {
 } from "./layout.ts";
 import { type BackupCatalog, type BackupStoreOptions, hasOtherName } from "./catalog.ts";
 import { type BackupChains } from "./chains.ts";
+import { STORED_STATE_FILES, STORED_TPM_FILES, storedForm } from "./tpm_files.ts";
 import { measureBackupImage } from "./measure.ts";
 
 /** Where QEMU writes a disk before it is copied into its backup. Holes cost 32 times less if it is coarse. */
@@ -228,6 +229,17 @@ export class BackupWriter {
     }
   }
 
+  /** Writes the domain XML, UEFI variables or TPM state, in the form that the pool needs. */
+  async saveState(place: BackupPlace, name: string, content: Uint8Array<ArrayBuffer>): Promise<void> {
+    const { catalog, tpm } = this.#o;
+    const stored = await storedForm(tpm, place, name, content);
+    // An attempt that is resumed may have left the other form.
+    if (STORED_TPM_FILES.includes(name)) {
+      for (const earlier of STORED_TPM_FILES) await catalog.removeState(place, earlier);
+    }
+    await catalog.writeState(place, stored.name, stored.content);
+  }
+
   /** Makes a backup complete. It is on stable storage when this resolves. */
   async finish(
     place: BackupPlace,
@@ -253,7 +265,7 @@ export class BackupWriter {
       await allInOrder([this.#o.catalog.guard(place, () => files.sync(file)), hash(diskFile(index))]);
       measured.push({ ...disk, ...await measureBackupImage(files, file) });
     }
-    for (const name of STATE_FILES) {
+    for (const name of STORED_STATE_FILES) {
       if (await files.lstat(this.#o.catalog.file(place, name))) await hash(name);
     }
     const earlier = this.#o.catalog.remembered(place);

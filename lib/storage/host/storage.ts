@@ -213,6 +213,7 @@ export class Storage {
         pools,
         alerts,
         pins,
+        tpm: this.tpm,
         log: options.log,
         fault: withPrefix("fold", fault),
       })

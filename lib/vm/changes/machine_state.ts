@@ -35,7 +35,7 @@ export async function saveMachineState(
     control?.warn(msg`the backup has no UEFI variables: ${safe(file)} is missing or cannot be copied`);
   }
   const state = await storage.tpm.read(tpm);
-  if (tpm && state) await store.writeState(place, BACKUP_TPM[tpm.version], state);
+  if (tpm && state) await store.saveState(place, BACKUP_TPM[tpm.version], state);
   else if (tpm ? isRunning : parsePlatform(xml).local.length > 0) {
     control?.warn(msg`the backup has no TPM state: there is none in /var/lib/libvirt/swtpm`);
   }

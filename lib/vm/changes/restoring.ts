@@ -64,7 +64,7 @@ export async function planRestore(
     const entries = uuid === from.vm ? await storage.trash.list(({ vm }) => vm === uuid) : [];
     const deletedXml = latestDeletion(entries, uuid)?.info?.xml;
     const tpm = tpmOf(uuid, xml);
-    const lacksTpm = tpm && !backup.manifest.checksums?.[BACKUP_TPM[tpm.version]] &&
+    const lacksTpm = tpm && !await store.readState(backup, BACKUP_TPM[tpm.version]) &&
       !await storage.tpm.read(tpm);
     return {
       newXml: stored?.instance

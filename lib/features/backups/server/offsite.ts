@@ -31,6 +31,7 @@ import {
 import { toMiB } from "../../../storage/image.ts";
 import { busyIfLocked, type Restic, ResticError } from "./restic/restic.ts";
 import { type BackupSnapshot, listSnapshots, tagsOf } from "./restic/snapshots.ts";
+import { readOpenedStates, writeOpenedStates } from "./restic/opened_states.ts";
 import { Staging } from "./restic/staging.ts";
 import type { StoredTarget } from "../schema/targets.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
@@ -90,7 +91,7 @@ export class Offsite {
   constructor(options: Options) {
     this.#o = options;
     this.targets = new Targets({ ...options, ...options.backupServices, closing: options.work.closing });
-    this.#staging = new Staging(options.store.tree, options.monitor.uuid);
+    this.#staging = new Staging(options.store.tree, options.monitor.uuid, options.storage.tpm);
   }
 
   /** The names of a VM's backups that this host is transferring. */
@@ -219,10 +220,12 @@ export class Offsite {
         // Without a lock, because a lost cluster may have left one, and the key may be read-only.
         await restic.run(["restore", "--no-lock", snapshot, "--target", store.tree.at(staged.name), ...only]);
         const origin = found.cluster === id ? "" : writerOf(found);
+        const states = await readOpenedStates(restic, found);
         for (const path of wanted) {
           const place = { vm, pool, name: basename(path) };
           const replaced = local.find((one) => one.name === place.name && !one.damaged.includes(MANIFEST));
-          await this.#staging.install(staged.name + path, place, replaced?.manifest.id, origin, signal);
+          const arrival = { replaced: replaced?.manifest.id, origin, tpmState: states.get(place.name) };
+          await this.#staging.install(staged.name + path, place, arrival, signal);
           await store.announceRename(pool);
           // The target may no longer have what it had earlier.
           if (transfer.asOf === undefined) await this.#mark(place, UPLOADED + target.id);
@@ -336,9 +339,11 @@ export class Offsite {
       ...recordedVerdict(judgeBackup(backup)),
       ...origin,
     });
+    await using held = new AsyncDisposableStack();
     const files = [
       ...LOCAL_FILES.map((file) => `--exclude=backups/${vm}/*/${file}`),
       ...links.map((link) => this.#pathOf(link)),
+      ...await writeOpenedStates(this.#o.store, links, this.#o.backupServices.restic.scratch, held),
     ];
     let summary: z.infer<typeof SummarySchema> | undefined, status = { total_bytes: 0, bytes_done: 0 };
     control?.follow(() => ({

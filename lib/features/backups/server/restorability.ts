@@ -5,6 +5,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { IMAGES_ROOT } from "../../../model/paths.ts";
 import { type Backup, BACKUP_XML, restoredFrom } from "../../../model/storage/backup.ts";
 import { type BackupPlace, rootIn } from "../../../storage/backups/layout.ts";
+import { STORED_TPM_FILES } from "../../../storage/backups/tpm_files.ts";
 import { fittedToLibvirt, planRestore } from "../../../vm/changes/restoring.ts";
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { HostMonitor } from "../../../host/monitor.ts";
@@ -88,7 +89,9 @@ export class Restorability {
       const stored = await this.o.store.read(backup);
       if (stored === undefined) continue;
       const paths = backup.disks.map(({ path, bytes }) => [path, bytes]);
-      const key = JSON.stringify([backup.vmdef, paths, stored.manifest.checksums?.[BACKUP_XML]]);
+      // The cluster may have lost the key of some backups' TPM state.
+      const states = [BACKUP_XML, ...STORED_TPM_FILES].map((name) => stored.manifest.checksums?.[name]);
+      const key = JSON.stringify([backup.vmdef, paths, states]);
       if (!verdicts.has(key)) verdicts.set(key, await this.#refusal(backup));
       const reason = verdicts.get(key);
       if (reason !== undefined) refusals.set(backup.name, reason);

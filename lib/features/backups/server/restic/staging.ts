@@ -12,20 +12,32 @@ import {
   MANIFEST_MAX_BYTES,
   rootIn,
 } from "../../../../storage/backups/layout.ts";
-import { matchesChecksums } from "../../../../storage/backups/checksums.ts";
+import { matchesChecksums, SUMS } from "../../../../storage/backups/checksums.ts";
+import { refitTpmState, STORED_TPM_FILES, type TpmSealer } from "../../../../storage/backups/tpm_files.ts";
 import { makeForGuests } from "../../../../storage/image_files.ts";
 import { PRIVATE_FILE } from "../../../../storage/work_directories.ts";
+
+interface Arrival {
+  /** The ID of a damaged backup that is there. */
+  readonly replaced: string | undefined;
+  /** See {@link FETCHED}. */
+  readonly origin: string;
+  /** The plain form of its TPM state, if that is sealed. */
+  readonly tpmState: Uint8Array<ArrayBuffer> | undefined;
+}
 
 /** Where restic restores backups before they move into their pool. A repository's content is untrusted. */
 export class Staging {
   readonly #tree: Tree;
   readonly #host: string;
+  readonly #tpm: TpmSealer;
   readonly #open = new Set<string>();
 
   /** @param tree /vms/ds */
-  constructor(tree: Tree, host: string) {
+  constructor(tree: Tree, host: string, tpm: TpmSealer) {
     this.#tree = tree;
     this.#host = host;
+    this.#tpm = tpm;
   }
 
   /** An empty directory in a pool, until it is disposed. Removes those that a crash has left there. */
@@ -41,16 +53,11 @@ export class Staging {
     return { name, [Symbol.asyncDispose]: () => remove(name).finally(() => this.#open.delete(name)) };
   }
 
-  /**
-   * Checks a restored backup and moves it into place, its manifest last.
-   * @param replaced the ID of a damaged backup that is there
-   * @param origin see {@link FETCHED}
-   */
+  /** Checks a restored backup and moves it into place, its manifest last. */
   async install(
     from: string,
     place: BackupPlace,
-    replaced: string | undefined,
-    origin: string,
+    { replaced, origin, tpmState }: Arrival,
     signal?: AbortSignal,
   ): Promise<void> {
     const tree = this.#tree, { files } = tree, to = directoryOf(place);
@@ -72,17 +79,23 @@ export class Staging {
         throw damaged(name);
       }
     }
+    await refitTpmState({ files, tpm: this.#tpm }, { directory: tree.at(from), manifest }, place, tpmState);
+    const ready = await files.names(tree.at(from));
     await makeForGuests(tree, to);
     if (replaced === undefined) {
       await files.write(tree.at(`${to}/${FETCHED}`), new TextEncoder().encode(origin), PRIVATE_FILE);
     }
-    for (const name of [...names.filter((name) => name !== MANIFEST), MANIFEST]) {
+    for (const name of [...ready.filter((name) => name !== MANIFEST), MANIFEST]) {
       const file = tree.at(`${from}/${name}`);
       await files.setAccess(file, PRIVATE_FILE, undefined);
       await files.sync(file);
       await files.rename(file, tree.at(`${to}/${name}`));
       await files.unlink(tree.at(`${to}/${name}${DAMAGED}`));
       await files.syncDirectory(tree.at(to));
+    }
+    // The backup that was there may have had its TPM state in the other form.
+    for (const name of replaced ? STORED_TPM_FILES.filter((name) => !ready.includes(name)) : []) {
+      for (const suffix of ["", SUMS, DAMAGED]) await files.unlink(tree.at(`${to}/${name}${suffix}`));
     }
   }
 

@@ -286,6 +286,6 @@ async function copyState(
     const content = base && isUnchanged && await store.readState(base, file) ||
       await reader.state(vm, { backup, file });
     await allowance.admit(content.length);
-    await store.writeState(draft, file, content);
+    await store.saveState(draft, file, content);
   }
 }

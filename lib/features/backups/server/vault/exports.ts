@@ -8,6 +8,7 @@ import { HEADER_BYTES, writeHeader } from "../../../../model/storage/disk_frames
 import { endOf, isAllZero } from "../../../../model/storage/disk_ranges.ts";
 import type { BackupStore, StoredBackup } from "../../../../storage/backups/backup_store.ts";
 import { diskFile, foldedFile } from "../../../../storage/backups/layout.ts";
+import { storedName } from "../../../../storage/backups/tpm_files.ts";
 import type { SourceBackup } from "../../model/vault.ts";
 import {
   CATALOG_BACKUPS_MAX,
@@ -118,14 +119,16 @@ export class BackupExports implements SourceReader {
     if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${backup.name} is gone`);
     if (shown.flaw !== "") throw new VirtxError("conflict", shown.flaw);
     const { taken, consistency, vmdef, associations, disks, checksums, omittedFiles } = backup.manifest;
-    const files = STATE_FILES.filter((file) => checksums ? checksums[file] : backup.files?.includes(file));
+    const checksumOf = (file: string): string | undefined =>
+      checksums?.[storedName(backup.manifest, file)]?.sha256;
+    const files = STATE_FILES.filter((file) => checksums ? checksumOf(file) : backup.files?.includes(file));
     return {
       taken,
       consistency,
       vmdef: JSON.stringify(vmdef),
       associations: associations && JSON.stringify(associations),
       disks: disks.map(({ path, id, bytes }) => ({ path, id, bytes })),
-      state: files.map((file) => ({ file, checksum: checksums?.[file]?.sha256 })),
+      state: files.map((file) => ({ file, checksum: checksumOf(file) })),
       omitted: omittedFiles?.slice(0, 16),
       doubt: shown.doubt && oneLine(shown.doubt),
     };

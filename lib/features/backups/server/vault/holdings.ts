@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a vault holds of a source. The backups and their markers are the only record of it. */
-import { type Backup, STATE_FILES } from "../../../../model/storage/backup.ts";
+import type { Backup } from "../../../../model/storage/backup.ts";
+import { STORED_STATE_FILES } from "../../../../storage/backups/tpm_files.ts";
 import { anomalyText } from "../../../../model/storage/backup_anomaly.ts";
 import { inOrder } from "../../../../model/storage/backup_order.ts";
 import {
@@ -225,6 +226,6 @@ function has({ files }: StoredBackup, marker: string): boolean {
 
 /** Even an empty backup counts, so that the quota also bounds their number. */
 function chargedMiB({ manifest: { disks, checksums } }: StoredBackup): number {
-  const stateBytes = STATE_FILES.reduce((sum, file) => sum + (checksums?.[file]?.length ?? 0), 0);
+  const stateBytes = STORED_STATE_FILES.reduce((sum, file) => sum + (checksums?.[file]?.length ?? 0), 0);
   return Math.max(1, disks.reduce((sum, { physical }) => sum + physical, Math.floor(stateBytes / 2 ** 20)));
 }

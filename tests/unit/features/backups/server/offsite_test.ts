@@ -6,7 +6,9 @@ import { dependentSteps } from "../../../../support/dependent_steps.ts";
 import { run } from "../../../../support/run.ts";
 import { TempDir } from "../../../../support/temp_dir.ts";
 import { CONTROL, jobSite, track } from "./job_site.ts";
+import { giveNewTpmKey } from "./tpm_key.ts";
 
+const TPM_STATE = new Uint8Array([2, 0, 10, 255]);
 const IMAGE = "disk0.qcow2", target = "far", pool = "/vms";
 
 async function flip(path: string): Promise<void> {
@@ -48,6 +50,8 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
     await store.createImage(place, 0, 4 << 20, path(base));
     await run("qemu-io", "-f", "qcow2", "-c", "write -P 9 1M 64k", path(child));
     const disks = manifest.disks.map((disk) => ({ ...disk, parent: { name: base, id: manifest.id } }));
+    giveNewTpmKey(site.host.storage.tpm);
+    await store.saveState(place, "tpm2.permall", TPM_STATE);
     await store.finish(place, { ...manifest, id: crypto.randomUUID(), disks });
     const transfer = { target, vm, name: child };
     await flip(path(base));
@@ -114,7 +118,14 @@ Deno.test("backups reach a restic repository, and come back from it alone", asyn
     assert.deepEqual(await there.targets.adopt(target, {}), { adopted: 1 });
     await there.targets.forget(target, vm, child, { isDryRun: true });
     await there.targets.add(target, login, { appendonly: true }, "");
+    giveNewTpmKey(fresh.host.storage.tpm);
     await there.fetch({ target, vm, pool, name: child });
+    assert.deepEqual(await fresh.backups.readState(vm, child, "tpm2.permall"), TPM_STATE);
+    const { files } = await (await fresh.host.storage.backups()).find(vm, child);
+    assert.deepEqual(files?.filter((name) => name.startsWith("tpm")).sort(), [
+      "tpm2.sealed",
+      "tpm2.sealed.sums",
+    ]);
     const { bytes } = await fresh.backups.read({ vm, name: child, disk: 0 }, { offset: 0, length: 4 << 20 });
     assert.deepEqual([bytes[0], bytes.indexOf(9), bytes.indexOf(0)], [1, 1 << 20, 17 << 16]);
     await assert.rejects(there.targets.forget(target, vm, child), /append-only/);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { planInPlace } from "../../../../../lib/features/backups/model/restore/in_place.ts";
 import { planNewVm } from "../../../../../lib/features/backups/model/restore/new_vm.ts";
+import { BackupExports } from "../../../../../lib/features/backups/server/vault/exports.ts";
 import { TpmStates } from "../../../../../lib/storage/tpm_states.ts";
 import { runInProcess } from "../../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../../support/daemon_process.ts";
@@ -10,6 +11,7 @@ import { diskAt } from "../../../../support/shared_storage.ts";
 import { TempDir } from "../../../../support/temp_dir.ts";
 import { VmHost } from "../../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../../support/vmdef_examples.ts";
+import { giveNewTpmKey } from "./tpm_key.ts";
 
 const BACKUP = { pool: "/vms", full: false, exclude: [], deadline: 1 };
 const FOREIGN = `<sound model='ich9'/><graphics type='vnc' passwd='hunter2'/>
@@ -85,6 +87,38 @@ Deno.test("a backup brings back the whole machine", async (t) => {
     assert.match(xml, /<sound/);
     assert.doesNotMatch(xml, new RegExp(`<filesystem|${backup.name}`));
     assert.equal(await tpmOf(uuid), "key");
+  });
+
+  await t.step("in /vms, TPM state is encrypted once all hosts can read that", async () => {
+    const store = await storage.backups();
+    const take = async () => {
+      const made = await backups.take(uuid, BACKUP);
+      const stored = await store.find(uuid, made.name);
+      return { made, stored, files: stored.files?.filter((name) => /^tpm2\.\w+$/.test(name)) };
+    };
+    const restore = (one: typeof backup, name: string) =>
+      vms.create({ vmdef: planNewVm({ backup: one, backups: [one] }, { name }).vmdef, host: "" });
+    giveNewTpmKey(storage.tpm);
+    await setTpm("secret");
+    const { made, stored, files } = await take();
+    assert.deepEqual([files, made.includes], [["tpm2.sealed"], backup.includes]);
+    assert.match(await Deno.readTextFile(store.file(stored, "tpm2.sealed")), /"ciphertext"/);
+    assert.deepEqual((await backups.verify(uuid)).unrestorable, []);
+    assert.equal(await tpmOf(await restore(made, "sealed")), "secret");
+    assert.equal(await tpmOf(await restore(backup, "older")), "key");
+
+    const forVault = new BackupExports({ store } as ConstructorParameters<typeof BackupExports>[0]);
+    const key = { name: made.name, id: stored.manifest.id };
+    assert.deepEqual((await forVault.describe(uuid, key)).state.map(({ file }) => file), made.includes);
+    const sent = await forVault.state(uuid, { backup: key, file: "tpm2.permall" });
+    assert.equal(new TextDecoder().decode(sent), "secret");
+
+    storage.tpm.mayEncryptBackups = () => false;
+    assert.deepEqual((await take()).files, ["tpm2.permall"]);
+
+    giveNewTpmKey(storage.tpm);
+    assert.deepEqual((await backups.verify(uuid)).unrestorable?.map(({ name }) => name), [made.name]);
+    await assert.rejects(restore(made, "keyless"), /a key that this cluster lacks/);
   });
 });
 
