@@ -26,7 +26,6 @@ export const NOT_FOR_WEB = new RegExp(
 const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "they need root on a host":
     /virtx cluster (backup|secure)|--(leases|insecure|block-devices)\b|^X?blockcommit --.*/g,
-  "it writes whole disks into a directory, which a browser cannot": /virtx backup download --salvage/g,
   "they are about the client itself": /virtx (login|ui|apply|has)\b/g,
   "they describe, and suggest nothing": /of virtx (vm create|cluster test)|^# .*|As the flag --net/g,
   "the invitation can be pasted into the other cluster's web UI": /virtx remote add/g,

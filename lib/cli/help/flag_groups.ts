@@ -43,7 +43,7 @@ const OF_RESTORES: Headings = {
   "New VM": "name host net remove-net allow-duplicate-name start",
   "The new VM's hardware": "machine video cpu-model firmware no-secure-boot no-tpm",
   "In place": "pair restart",
-  "Disks": "pool disk exclude live bandwidth",
+  "Disks": "pool disk exclude salvage live bandwidth",
 };
 
 const OF_JOBS: Headings = {

@@ -114,10 +114,17 @@ export interface BackedUpDisk {
   readonly salvage?: boolean | undefined;
 }
 
-/** What the `backup` of a new disk names: `<uuid>/<name>/<position>`. Undefined if it has another form. */
+/** The `backup` of a new disk: `<uuid>/<name>/<position>`, and in a restore that salvages, `/salvage`. */
+export function backupIdOf({ vm, name, disk, salvage }: BackedUpDisk): string {
+  return `${vm}/${name}/${disk}${salvage ? "/salvage" : ""}`;
+}
+
+/** The reverse of {@link backupIdOf}. Undefined if it has another form. */
 export function parseBackupId(id: string): BackedUpDisk | undefined {
-  const [, vm = "", name = "", disk] = /^([^/]+)\/([^/]+)\/(\d{1,3})$/.exec(id) ?? [];
-  return isUuid(vm) && BACKUP_NAME.test(name) ? { vm, name, disk: Number(disk) } : undefined;
+  const [, vm = "", name = "", disk, salvage] = /^([^/]+)\/([^/]+)\/(\d{1,3})(\/salvage)?$/.exec(id) ?? [];
+  return isUuid(vm) && BACKUP_NAME.test(name)
+    ? { vm, name, disk: Number(disk), ...salvage && { salvage: true } }
+    : undefined;
 }
 
 /** The first disk that a request restores. A new VM gets the hardware and firmware state of its backup. */

@@ -148,7 +148,7 @@ export function requireIntact(
     problems.get(needed[0] ?? "") ?? backup.flaw,
     other && `the latest without known damage is ${other.name}`,
     problems.size < backup.disks.length && `a restore can exclude ${needed.map(quoteIfNeeded).join(" and ")}`,
-    problems.size > 0 && "virtx backup download --salvage reads what is left",
+    problems.size > 0 && "a restore or download with --salvage reads what is left",
   ];
   throw new VirtxError(
     "conflict",

@@ -60,6 +60,7 @@ export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--pool", "Pool"],
   ["--remove-net", "Leave out NICs"],
   ["--restart", "Power it off if it runs"],
+  ["--salvage", "Salvage what is damaged"],
   ["--shutdown", "Shut down VMs that cannot move"],
   ["--size", "Deployment size"],
   ["--suspend", "Move with their memory"],

@@ -7,6 +7,7 @@ import { BackupRemoval } from "./removal.ts";
 import { BackupWriter } from "./writer.ts";
 import { BackupHolds } from "./holds.ts";
 import { BackupFolding } from "./folding.ts";
+import { SalvagedDisks, type SalvageTools } from "./salvaged_disks.ts";
 import { KeyedMutex } from "../../std/mutex.ts";
 
 export type { BackupPlace, StoredBackup } from "./layout.ts";
@@ -22,13 +23,14 @@ export class BackupStore extends BackupCatalog {
   readonly #chains: BackupChains;
   readonly #integrity: BackupIntegrity;
   readonly #contents: BackupContents;
+  readonly #salvaged: SalvagedDisks;
   readonly #writer: BackupWriter;
   readonly #removal: BackupRemoval;
   readonly #holds: BackupHolds;
   readonly #folding: BackupFolding;
   readonly #manifestLocks = new KeyedMutex();
 
-  constructor(options: BackupStoreOptions) {
+  constructor(options: BackupStoreOptions & SalvageTools) {
     super(options);
     const base = { ...options, catalog: this };
     this.#chains = new BackupChains(base);
@@ -36,6 +38,7 @@ export class BackupStore extends BackupCatalog {
     this.#holds = new BackupHolds(base);
     const parts = { ...base, chains: this.#chains, integrity: this.#integrity, holds: this.#holds };
     this.#contents = new BackupContents(parts);
+    this.#salvaged = new SalvagedDisks({ ...parts, contents: this.#contents });
     this.#writer = new BackupWriter(parts);
     this.#removal = new BackupRemoval(parts);
     this.#folding = new BackupFolding({ ...parts, manifestLocks: this.#manifestLocks });
@@ -60,6 +63,9 @@ export class BackupStore extends BackupCatalog {
   readState: BackupContents["readState"] = (...args) => this.#contents.readState(...args);
   extents: BackupContents["extents"] = (...args) => this.#contents.extents(...args);
   bytes: BackupContents["bytes"] = (...args) => this.#contents.bytes(...args);
+
+  salvage: SalvagedDisks["begin"] = (...args) => this.#salvaged.begin(...args);
+  salvagedContent: SalvagedDisks["content"] = (...args) => this.#salvaged.content(...args);
 
   plan: BackupWriter["plan"] = (...args) => this.#writer.plan(...args);
   createImage: BackupWriter["createImage"] = (...args) => this.#writer.createImage(...args);

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extent } from "../../model/api.gen.ts";
 import { joinedRanges, totalBytes } from "../../model/storage/disk_ranges.ts";
-import { VirtxError } from "../../model/error.ts";
+import type { BackedUpDisk } from "../../model/storage/backup.ts";
+import { ignoring, VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { OWN_DIRECTORY } from "../../model/paths.ts";
 import type { Manifest } from "./backup_manifest.ts";
@@ -152,9 +153,14 @@ export class BackupContents {
 
   /**
    * Reads a file beside the disks, if the backup has it. TPM state is plain.
-   * @throws VirtxError conflict: it is damaged, or this cluster lacks its key
+   * @throws VirtxError conflict: it is damaged, or this cluster lacks its key. To a salvage, it is missing
    */
-  async readState(backup: StoredBackup, name: string): Promise<Uint8Array<ArrayBuffer> | undefined> {
+  async readState(
+    backup: StoredBackup,
+    name: string,
+    { salvage }: Pick<BackedUpDisk, "salvage"> = {},
+  ): Promise<Uint8Array<ArrayBuffer> | undefined> {
+    if (salvage) return await this.readState(backup, name).catch(ignoring("conflict"));
     const stored = storedName(backup.manifest, name);
     const one = { backup, name: stored, file: this.#o.catalog.file(backup, stored) };
     if (!await this.#o.integrity.matches(one, {})) throw await this.#o.integrity.condemn(one);

@@ -48,9 +48,11 @@ export class DiskContents {
     }
     if (backup !== undefined) {
       return await onStorage(msg`Cannot restore backup ${backup}`, async () => {
-        const found = await this.#backup(backup),
-          disk = found.manifest.disks[parseBackupId(backup)?.disk ?? -1];
-        return await (await this.from.backups()).content(found, disk?.path ?? "");
+        const found = await this.#backup(backup);
+        const { disk = -1, salvage } = parseBackupId(backup) ?? {};
+        const path = found.manifest.disks[disk]?.path ?? "";
+        const store = await this.from.backups();
+        return await (salvage ? store.salvagedContent(found, path) : store.content(found, path));
       });
     }
     if (source === undefined) return undefined;
@@ -96,7 +98,11 @@ export class DiskContents {
     }
     if (backup === undefined) return undefined;
     return await onStorage(msg`Cannot restore backup ${backup}`, async () => {
-      const xml = await (await from.backups()).readState(await this.#backup(backup), BACKUP_XML);
+      const xml = await (await from.backups()).readState(
+        await this.#backup(backup),
+        BACKUP_XML,
+        parseBackupId(backup),
+      );
       return xml && ifReadable(() => parsePlatform(new TextDecoder().decode(xml)).arch);
     });
   }

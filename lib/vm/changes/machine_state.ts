@@ -5,7 +5,7 @@ import { msg, safe } from "../../model/message.ts";
 import { parseDomainXml } from "../../domain_xml/parse.ts";
 import { parsePlatform } from "../../domain_xml/platform.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
-import { BACKUP_TPM, BACKUP_XML } from "../../model/storage/backup.ts";
+import { type BackedUpDisk, BACKUP_TPM, BACKUP_XML } from "../../model/storage/backup.ts";
 import { variablesPath } from "../../model/paths.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { BackupPlace, StoredBackup } from "../../storage/backups/backup_store.ts";
@@ -46,6 +46,7 @@ export async function backedUpState(
   storage: Pick<Storage, "backups">,
   backup: StoredBackup,
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
+  reading?: Pick<BackedUpDisk, "salvage">,
 ): Promise<MachineState> {
   return await onStorage(
     msg`Cannot read the UEFI variables and TPM state of backup ${backup.name}`,
@@ -56,9 +57,9 @@ export async function backedUpState(
       const isSameFirmware =
         !storedVmdef(backup.manifest.vmdef)?.secure_boot === !parseDomainXml(xml).def.secure_boot;
       const uefi = isSameFirmware && variablesFile(xml) === variablesPath(uuid) &&
-        await store.readState(backup, STORED_VARIABLES);
+        await store.readState(backup, STORED_VARIABLES, reading);
       if (uefi) requireVariables(uefi);
-      const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version]);
+      const state = tpm && await store.readState(backup, BACKUP_TPM[tpm.version], reading);
       return { ...uefi && { uefi }, ...state && { [TPM_PARTS[tpm.version]]: state } };
     },
   );

@@ -4,7 +4,13 @@ import { withCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
 import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { restoredXml, type RestoreTarget } from "../../domain_xml/copies/restore.ts";
 import { lockedScreensWarning, withholdSecrets } from "../../domain_xml/secrets.ts";
-import { type BackedUpDisk, BACKUP_TPM, BACKUP_XML, restoredFrom } from "../../model/storage/backup.ts";
+import {
+  type BackedUpDisk,
+  BACKUP_TPM,
+  BACKUP_XML,
+  backupIdOf,
+  restoredFrom,
+} from "../../model/storage/backup.ts";
 import { inheritedInstance } from "../../model/definition/cloud_init_documents.ts";
 import { withSavedIds } from "../../model/definition/saved_disks.ts";
 import { Firmware } from "../../model/enums.ts";
@@ -46,9 +52,9 @@ export async function planRestore(
 ): Promise<RestorePlan> {
   return await onStorage(msg`Cannot restore backup ${from.name}`, async () => {
     const store = await storage.backups(), backup = await store.find(from.vm, from.name);
-    const bytes = await store.readState(backup, BACKUP_XML), files = new Map<string, string>();
+    const bytes = await store.readState(backup, BACKUP_XML, from), files = new Map<string, string>();
     for (const [index, { path }] of backup.manifest.disks.entries()) {
-      const disk = allDisks(def).find((one) => one.backup === `${from.vm}/${from.name}/${index}`);
+      const disk = allDisks(def).find((one) => one.backup === backupIdOf({ ...from, disk: index }));
       if (disk) files.set(path, disk.path);
     }
     const saved = bytes && withholdSecrets(new TextDecoder().decode(bytes));
@@ -64,7 +70,7 @@ export async function planRestore(
     const entries = uuid === from.vm ? await storage.trash.list(({ vm }) => vm === uuid) : [];
     const deletedXml = latestDeletion(entries, uuid)?.info?.xml;
     const tpm = tpmOf(uuid, xml);
-    const lacksTpm = tpm && !await store.readState(backup, BACKUP_TPM[tpm.version]) &&
+    const lacksTpm = tpm && !await store.readState(backup, BACKUP_TPM[tpm.version], from) &&
       !await storage.tpm.read(tpm);
     return {
       newXml: stored?.instance
@@ -81,7 +87,7 @@ export async function planRestore(
       ...def.firmware === Firmware.uefi && !await storage.variables.exist(uuid) &&
         { copies: "files" as const },
       complete: async () => {
-        const state = await backedUpState(storage, backup, { uuid, xml });
+        const state = await backedUpState(storage, backup, { uuid, xml }, from);
         if (uuid !== from.vm) return void await storage.states.install(uuid, state, { keepsOld: true });
         const generations = new Generations(storage);
         const isRetired = await storage.tpm.isRetired(uuid);
@@ -115,13 +121,15 @@ export async function stateInPlace(
   def: Vmdef,
   xml: string,
 ): Promise<MachineState> {
-  const name = restoredFrom(def)?.name ?? "";
+  const from = restoredFrom(def);
+  const name = from?.name ?? "";
   const isWhole = allDisks(def).filter(isWritten).every(({ backup }) =>
     backup?.startsWith(`${uuid}/${name}/`)
   );
   if (!isWhole) return {};
   return await onStorage(
     msg`Cannot restore VM "${def.name}"`,
-    async () => await backedUpState(storage, await (await storage.backups()).find(uuid, name), { uuid, xml }),
+    async () =>
+      await backedUpState(storage, await (await storage.backups()).find(uuid, name), { uuid, xml }, from),
   );
 }

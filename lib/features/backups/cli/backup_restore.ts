@@ -31,7 +31,11 @@ export async function run(context: Context, input: Input): Promise<ExitCode> {
   const needsAllDisks = (isCopy || !exists) && !input.flag("disk") && !input.flag("exclude");
   const wanted = input.argument("backup") ?? lastGoodPull(context, backups, needsAllDisks);
   const backup = chooseBackup(backups, vm, wanted);
-  const chosen = { disks: input.strings("disk"), exclude: input.strings("exclude") };
+  const chosen = {
+    disks: input.strings("disk"),
+    exclude: input.strings("exclude"),
+    ...input.flag("salvage") && { salvage: true },
+  };
   requireIntactChoice({ backup, backups }, vm.name, chosen);
   if (input.argument("backup") === undefined) {
     requireSafeDefault(backup, backups, vm.name, input.flag("disk"));

@@ -50,6 +50,7 @@ export const BACKUP_COMMANDS: readonly Command[] = [
         repeat: true,
         summary: "Restore only this disk: its name, path or file name in the backup",
       },
+      { name: "salvage", summary: "Also restore damaged disks, and list the ranges that are lost" },
       {
         name: "pair",
         value: "<saved=present>",

@@ -24,6 +24,10 @@ const COMMON = {
   backup: text("The name of the backup").regex(BACKUP_NAME, "must be like 20261226-153000"),
   disks: z.array(SavedDisk).max(DISKS_MAX).optional().openapi({ description: "Only these; by default all" }),
   exclude: z.array(SavedDisk).max(DISKS_MAX).optional().openapi({ description: "Not these" }),
+  salvage: flag(
+    "Also restore damaged disks, with zeros for the ranges that are lost, and do without other damaged " +
+      "files. The warning lists both",
+  ).optional(),
   pool: text("The path of the pool for the new disks").refine(isPoolPath, "must be the path of a pool")
     .optional(),
   live: flag("Start the VM at once. The operation DiskStream then copies its disks").optional(),

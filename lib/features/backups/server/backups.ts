@@ -77,6 +77,7 @@ import { labelBackup } from "../../../storage/backups/labels.ts";
 import type { RunningWork, VmQueue } from "../../../vm/queue/queue.ts";
 import { confirmRight } from "../../../access/waiting_change.ts";
 import type { ClusterPlatform } from "../../../host/cluster_platform.ts";
+import { lostRangesNotes } from "../model/restore/salvage_losses.ts";
 import { salvagedBytes, salvagedExtents } from "../../../storage/backups/salvage.ts";
 
 /**
@@ -429,6 +430,26 @@ export class Backups implements BackupUseCases {
       const { store } = this.#o;
       if (!disk.salvage) return { bytes: await store.bytes(backup, path, range), size };
       return { ...await salvagedBytes(store.tree.files, await store.remains(backup, path), range), size };
+    });
+  }
+
+  async salvage(
+    { vm, name, includes = [] }: Pick<Backup, "vm" | "name" | "includes">,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<AsyncDisposable & { readonly losses: readonly string[] }> {
+    const { store, vms, work } = this.#o;
+    return await onStorage(msg`Cannot ${vms.what(vm, msg`salvage backup ${name} of`)}`, async () => {
+      const backup = await store.find(vm, name);
+      const losses: string[] = [];
+      for (const file of includes) {
+        if (!await store.readState(backup, file, { salvage: true })) {
+          losses.push(`${file} of the backup is lost`);
+        }
+      }
+      const salvage = await store.salvage(backup, paths, alsoAbortedBy(signal, work.closing));
+      for (const [path, lost] of salvage.lost) losses.push(...lostRangesNotes(path, lost));
+      return Object.assign(salvage, { losses });
     });
   }
 

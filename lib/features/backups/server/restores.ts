@@ -147,9 +147,11 @@ export class Restores {
     const { vms } = this.#o;
     const restore = await this.#planInPlace(uuid, request);
     const { planned, update, precondition } = restore;
+    // Before a guest is powered off for it.
+    await using salvage = await this.#salvage(planned, request, control);
     const run = async (): Promise<ChangeOutcome & Pick<RestoreVerdict, "disks">> => {
       const outcome = await vms.update(uuid, update, control, precondition);
-      tellNotes(planned, request, control);
+      tellNotes(planned, request, control, salvage?.losses);
       return { ...outcome, disks: diskSteps(planned.vmdef, planned.source.backup) };
     };
     if (!request.live && !request.restart) return await run();
@@ -197,8 +199,9 @@ export class Restores {
     const run = async () => {
       const { planned, creation } = await this.#planNewVm(vm, request);
       requireAccepted(planned, request);
+      await using salvage = await this.#salvage(planned, request, control);
       await vms.create(creation, uuid, control);
-      tellNotes(planned, request, control);
+      tellNotes(planned, request, control, salvage?.losses);
       return uuid;
     };
     const start = request.start || request.live ? { cloud_init: [] } : undefined;
@@ -292,6 +295,16 @@ export class Restores {
     return newest ? [newerInTrash(backup, newest.id)] : [];
   }
 
+  async #salvage(
+    { vmdef, source: { backup } }: Planned,
+    { salvage }: DiskChoice,
+    { signal }: OperationControl,
+  ): Promise<AsyncDisposable & { readonly losses: readonly string[] } | undefined> {
+    if (!salvage) return undefined;
+    const restored = diskSteps(vmdef, backup).filter(({ path }) => path !== "").map(({ saved }) => saved);
+    return await (await this.#o.service.backups()).salvage(backup, restored, signal);
+  }
+
   /** A restore never ends an isolation. */
   #isolation({ isolated }: DiskChoice): { readonly isolated?: true } {
     return isolated ? { isolated } : {};
@@ -365,8 +378,14 @@ function newNotes({ notes }: RestorePlan, { plan }: RestoreRequest): readonly st
   return plan === undefined ? notes : [];
 }
 
-function tellNotes(planned: RestorePlan, request: RestoreRequest, control?: OperationControl): void {
-  for (const note of newNotes(planned, request)) control?.warn(note);
+function tellNotes(
+  planned: RestorePlan,
+  request: RestoreRequest,
+  control: OperationControl,
+  losses: readonly string[] = [],
+): void {
+  for (const note of newNotes(planned, request)) control.warn(note);
+  for (const loss of losses) control.warn(safe(loss));
 }
 
 function verdictOf(planned: Planned, request: RestoreRequest, verdict: DefinitionVerdict): RestoreVerdict {

@@ -40,6 +40,12 @@ export interface BackupUseCases {
   checkVerify(vm: string, name?: string): Promise<unknown>;
   /** The domain XML, UEFI variables or TPM state in a backup, by file name. */
   readState(vm: string, name: string, file: string): Promise<Uint8Array<ArrayBuffer>>;
+  /** Lets a restore copy these disks although they are damaged, until the result is disposed. */
+  salvage(
+    backup: Pick<Backup, "vm" | "name" | "includes">,
+    paths: readonly string[],
+    signal: AbortSignal,
+  ): Promise<AsyncDisposable & { readonly losses: readonly string[] }>;
   /** Opens the file systems in a backup. The errors only give the reason. */
   browse(vm: string, name: string, filesystem: string | undefined, signal: AbortSignal): Promise<GuestFiles>;
   /** What has data from an offset on, or has changed since another backup. `next` is where to go on. */

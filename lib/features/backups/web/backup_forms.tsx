@@ -25,6 +25,7 @@ import { callsInTurn } from "../../../page/parts/in_turn.ts";
 import { counted, nameList } from "../../../cli/output/human.ts";
 import { capitalised } from "../../../page/parts/states.tsx";
 import { riskOfTwins } from "../model/restore/risks.ts";
+import { damagePlan, salvageField } from "./damage_choice.ts";
 import { verifying } from "./verification.ts";
 import { useState } from "preact/hooks";
 import { useFateOfFiles } from "../../../page/live/trash_hours.ts";
@@ -70,6 +71,8 @@ export async function restore(backup: Backup): Promise<void> {
 
 function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: Vmdef }): JSX.Element {
   const uncertain = uncertainDisks(def, backup);
+  const toPair = (salvage: boolean): typeof uncertain =>
+    uncertain.filter(({ saved }) => !damagePlan(backup, salvage).body.exclude?.includes(saved));
   const mapping = useNetworkMapping(def, cluster.vms.get(backup.vm)?.host);
   const [wasRunning] = useState(() => !isOff(backup.vm));
   const fate = useFateOfFiles(cluster.vms.get(backup.vm)?.host);
@@ -84,9 +87,11 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
         ...Object.fromEntries(Object.entries(mapping.initial).map(([key, value]) => [key, value && ""])),
         ...NOT_LIVE,
         restart: wasRunning,
+        salvage: false,
       }}
-      fields={({ live }) => [
-        ...uncertain.map(({ saved, candidates }) => ({
+      fields={({ live, salvage }) => [
+        salvageField(backup),
+        ...toPair(salvage === true).map(({ saved, candidates }) => ({
           key: saved,
           label: `The backup of ${fileName(saved)} replaces`,
           isRequired: true,
@@ -103,7 +108,10 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
       plan={(values) => {
         const restart = values.restart === true;
         const how = livePlan(values.live === true, String(values.bandwidth));
-        const chosen = uncertain.map(({ saved }) => [saved, String(values[saved])] as const);
+        const damage = damagePlan(backup, values.salvage === true);
+        const chosen = toPair(values.salvage === true).map(({ saved }) =>
+          [saved, String(values[saved])] as const
+        );
         const pairs = chosen.map(([saved, present]) => ({
           saved,
           present: present === NO_DISK ? "" : present,
@@ -113,6 +121,7 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
         return {
           call: restoringInPlace(backup, pairs, {
             ...how.body,
+            ...damage.body,
             ...restart && { restart },
             ...nets && { nets },
             ...risk !== undefined && { original_off: true },
@@ -124,6 +133,7 @@ function InPlaceForm({ backup, def }: { readonly backup: Backup; readonly def: V
             backup.name,
             ...chosen.flatMap((pair) => ["--pair", pair.join("=")]),
             ...words,
+            ...damage.words,
             ...how.words,
             ...flags({ restart }),
           ],
@@ -163,7 +173,7 @@ type NewVmValues =
   & Values
   & HardwareValues
   & Readonly<Record<"name" | "pool" | "host" | "bandwidth", string>>
-  & Readonly<Record<"start" | "isolated" | "live", boolean>>;
+  & Readonly<Record<"start" | "isolated" | "live" | "salvage", boolean>>;
 
 function NewVmForm(
   { backup, isCopy, isProtected, isIsolated = false }: {
@@ -193,6 +203,7 @@ function NewVmForm(
         host: "",
         start: isIsolated,
         isolated: isIsolated,
+        salvage: false,
         ...SAVED_HARDWARE,
         ...NOT_LIVE,
       }}
@@ -202,6 +213,7 @@ function NewVmForm(
           : { key: "name", label: "New name", hint: "If another VM has its name by now." },
         { key: "pool", label: "Pool", options: [["", "Default"], ...pools], isHalf: true },
         hostField(hostChoices("Automatic"), { isHalf: true }),
+        salvageField(backup),
         ...mapping.fields(isolated),
         { key: "isolated", label: "Isolate it from all networks" },
         LIVE_FIELD,
@@ -213,6 +225,7 @@ function NewVmForm(
         const name = values.name || undefined;
         const { nets, words } = mapping.plan(values);
         const { hardware, words: hardwareWords } = hardwarePlan(values);
+        const damage = damagePlan(backup, values.salvage);
         const restored = name ?? backup.vmdef.name;
         return {
           call: restoringAsNew(backup, {
@@ -225,6 +238,7 @@ function NewVmForm(
             ...hardware && { hardware },
             ...risk !== undefined && { original_off: true },
             ...how.body,
+            ...damage.body,
           }),
           words: [
             "backup",
@@ -234,6 +248,7 @@ function NewVmForm(
             ...flags({ name, pool, host: host && cluster.hostName(host), start, isolated }),
             ...words,
             ...hardwareWords,
+            ...damage.words,
             ...how.words,
           ],
           effects: [

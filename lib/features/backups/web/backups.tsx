@@ -71,22 +71,20 @@ function useOffers(isProtected: boolean, isKnownIsolated = false): (backup: Back
     return [
       {
         label: "Restore",
-        may: isSound && fitsInPlace,
-        whyNot: may && !isSound
-          ? `the backup is ${judgeBackup(backup).state}`
-          : may && isProtected && PROTECTED,
+        may: may && fitsInPlace,
+        whyNot: may && isProtected && PROTECTED,
         isMinor: isSuspect || isProtected,
         run: () => restore(backup),
       },
       {
         label: "Restore as new",
-        may: isSound,
+        may,
         isMinor: fitsInPlace || isSuspect,
         run: () => restoreAsNew(backup),
       },
       {
         label: "Restore in isolation",
-        may: isSound,
+        may,
         isMinor: !isSuspect,
         run: () => restoreInIsolation(backup),
       },

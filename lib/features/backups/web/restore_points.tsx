@@ -187,9 +187,9 @@ function waysOf(
     browseFiles({ uuid: vm.uuid, vmName: vm.name, kind: "backup", name, taken });
   const absence = !cluster.answers(vm.host) && "the VM's host does not answer";
   return [
-    way(WAYS.whole, () => withBackup(restore), damage, isProtected && PROTECTED, absence),
-    way(WAYS.copy, () => withBackup(restoreAsNew), damage),
-    way(ISOLATED_COPY, () => withBackup(restoreInIsolation), damage),
+    way(WAYS.whole, () => withBackup(restore), isProtected && PROTECTED, absence),
+    way(WAYS.copy, () => withBackup(restoreAsNew)),
+    way(ISOLATED_COPY, () => withBackup(restoreInIsolation)),
     way(WAYS.files, () => withBackup(browse), damage, whyNoFiles()),
   ];
 }

@@ -9,7 +9,10 @@ import { call, type PlannedCall, type Preview } from "../../../page/live/calls.t
 import { carryOut, until } from "../../../page/live/changes.ts";
 import { cluster } from "../../../page/live/store.ts";
 
-export type LiveChoice = Pick<DiskChoice, "live" | "bandwidth" | "original_off" | "nets">;
+export type LiveChoice = Pick<
+  DiskChoice,
+  "live" | "bandwidth" | "original_off" | "nets" | "exclude" | "salvage"
+>;
 
 export function restoringInPlace(
   backup: Backup,

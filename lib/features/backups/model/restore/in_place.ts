@@ -18,6 +18,7 @@ import { isVolume, volumeName } from "../../../../model/storage/volume.ts";
 import { judgeBackup } from "../../../../model/storage/backup_verdict.ts";
 import { allDisks, type Disk, isWritten, type Vmdef } from "../../../../model/vm.ts";
 import {
+  damageNotes,
   type DiskChoice,
   disksOfThen,
   doubtNotes,
@@ -83,7 +84,7 @@ export function planInPlace(
     // The pool of a volume that the VM has lost may be gone, too.
     const pool = choice.pool ?? (!replaced && isVolume(like) ? SHARED_ROOT : undefined);
     const path = restoredPath(like, { ...choice, vmName: def.name, pool, mark, number }, disks);
-    const copy = { ...restoredDisk(disk, backup, saved), path, prov: provisioningAt(path) };
+    const copy = { ...restoredDisk(disk, backup, saved, choice), path, prov: provisioningAt(path) };
     if (replaced) disks[present.indexOf(replaced)] = { ...copy, id: replaced.id, source: replaced.path };
     else disks.push(copy);
   }
@@ -101,6 +102,7 @@ export function planInPlace(
   const notes = [
     ...partialNotes(source, choice),
     ...doubtNotes(source),
+    ...damageNotes(source, choice),
     ...converted,
     ...present.filter((disk) => isSkipped(disk) && disks.includes(disk)).map(({ path }) =>
       `${quoteIfNeeded(path)} has skip-backup, and keeps its present data`

@@ -20,6 +20,7 @@ import {
   type Vmdef,
 } from "../../../../model/vm.ts";
 import {
+  damageNotes,
   type DiskChoice,
   disksOfThen,
   doubtNotes,
@@ -62,7 +63,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
   const excluded = excludedPaths(backup, choice);
   const disks = disksOfThen(backup).filter(({ path }) => !excluded.includes(path)).flatMap((disk) => {
     const saved = backup.disks.find(({ path }) => path === disk.path);
-    return saved ? restoredDisk(disk, backup, saved) : isWritten(disk) ? [] : disk;
+    return saved ? restoredDisk(disk, backup, saved, choice) : isWritten(disk) ? [] : disk;
   });
   // The disks have gone back in time.
   const own = name === undefined
@@ -91,6 +92,7 @@ export function planNewVm(source: RestoreSource, choice: NewVmChoice = {}): Rest
     notes: [
       ...partialNotes(source, choice),
       ...doubtNotes(source),
+      ...damageNotes(source, choice),
       ...hardwareNotes(backup.vmdef, vmdef),
       ...judgeBackup(backup).skipped.map((path) => `${quoteIfNeeded(path)} is left out: it has skip-backup`),
       ...foreign.map((path) => `${quoteIfNeeded(path)} is left out: it is a file of another cluster`),

@@ -6,8 +6,13 @@ import { savedDiskId } from "../../../../model/definition/saved_disks.ts";
 import { asNewFile } from "../../../../model/definition/second_vm.ts";
 import { DiskBus, DiskDevice, DiskManagement, DiskProvisioning } from "../../../../model/enums.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import { type Backup, parseBackupId } from "../../../../model/storage/backup.ts";
-import { judgeBackup, partialText, requireIntact } from "../../../../model/storage/backup_verdict.ts";
+import { type Backup, backupIdOf, parseBackupId } from "../../../../model/storage/backup.ts";
+import {
+  diskProblems,
+  judgeBackup,
+  partialText,
+  requireIntact,
+} from "../../../../model/storage/backup_verdict.ts";
 import { allDisks, type Disk, isWritten, type Net, type Vmdef } from "../../../../model/vm.ts";
 import { quoteIfNeeded } from "../../../../std/quote.ts";
 
@@ -22,6 +27,8 @@ export interface DiskChoice {
   /** Only these. Empty: all. */
   readonly disks?: readonly string[] | undefined;
   readonly exclude?: readonly string[] | undefined;
+  /** Damaged disks are restored too, with zeros for what is lost. Other damaged files are left out. */
+  readonly salvage?: boolean | undefined;
   /** The path of the pool for the new files. */
   readonly pool?: string | undefined;
   /** The VM starts on overlays, which are filled at up to `bandwidth` MiB/s. */
@@ -124,17 +131,24 @@ export function requireIntactChoice(
   vmName: string,
   choice: DiskChoice,
 ): void {
+  if (choice.salvage && choice.live) {
+    throw new VirtxError(
+      "invalid",
+      "A live restore cannot salvage: its guest would run on the damaged files",
+    );
+  }
+  if (choice.salvage) return;
   const isChosen = backup.flaw !== "" && Boolean(choice.disks?.length || choice.exclude?.length);
   requireIntact(backup, backups, vmName, isChosen ? excludedPaths(backup, choice) : []);
 }
 
 /** A disk's settings, with the content and the ID of a disk in a backup. */
-export function restoredDisk(disk: Disk, backup: Backup, saved: BackupDisk): Disk {
+export function restoredDisk(disk: Disk, backup: Backup, saved: BackupDisk, { salvage }: DiskChoice): Disk {
   return {
     ...asNewFile(disk),
     id: savedDiskId(backup, saved),
     size: Math.ceil(saved.bytes / 2 ** 20),
-    backup: `${backup.vm}/${backup.name}/${backup.disks.indexOf(saved)}`,
+    backup: backupIdOf({ vm: backup.vm, name: backup.name, disk: backup.disks.indexOf(saved), salvage }),
   };
 }
 
@@ -143,6 +157,13 @@ export function partialNotes({ backup, backups }: RestoreSource, choice: DiskCho
   const excluded = excludedPaths(backup, choice);
   if (choice.disks?.length || judgeBackup(backup).missing.every((path) => excluded.includes(path))) return [];
   return [`backup ${backup.name} is ${partialText(backup, backups)}`];
+}
+
+/** Which ranges are lost is only known once the disk has been read. */
+export function damageNotes({ backup }: RestoreSource, choice: DiskChoice): readonly string[] {
+  const excluded = excludedPaths(backup, choice);
+  const damaged = [...diskProblems(backup)].filter(([path]) => choice.salvage && !excluded.includes(path));
+  return damaged.map(([path, why]) => `${quoteIfNeeded(path)} is salvaged, since ${why}`);
 }
 
 export function doubtNotes({ backup: { doubt } }: RestoreSource): readonly string[] {

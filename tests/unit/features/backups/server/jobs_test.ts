@@ -54,7 +54,7 @@ Deno.test("jobs and a VM's own schedule run when due, and each prunes only its o
   assert.equal(await list(web), "01 manual, 02 fri, 06 all, 06 fri, 06 own, 07 all");
 });
 
-Deno.test("schedules: a VM's own never risks a stall, and only a copy's new one gets the default", async () => {
+Deno.test("a VM's schedule risks no stall, and a copy's gets the default pool if it is new", async () => {
   await using site = await jobSite();
   const { vms, storage, host: { hypervisor, monitor } } = site.host;
   const every = { name: "virtx.backup-every", value: "1d" };

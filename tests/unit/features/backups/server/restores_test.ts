@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Restores as operations of the server, through the client and the API. */
 import assert from "node:assert/strict";
+import { globSync } from "node:fs";
 import { until } from "../../../../../scripts/lab/until.ts";
 import { runInProcess } from "../../../../support/cli_in_process.ts";
 import { DaemonProcess, daemonStorage } from "../../../../support/daemon_process.ts";
@@ -208,8 +209,27 @@ Deno.test("a restore is one operation that does what its dry run has shown", asy
     );
     const expected = new Uint8Array(2 << 20).fill(7, 0, 1 << 20).fill(0, 196_608, 262_144);
     assert.deepEqual(await Deno.readFile(root.at("all/disk1.raw")), expected);
+
+    const lost = /bytes 196608-262143 of \S+disk1.qcow2 are lost/;
+    assert.match((await virtx("backup restore hurt --salvage --live --yes")).stderr, /cannot salvage/);
+    assert.match(await must("backup restore hurt --salvage --dry-run"), /disk1.qcow2 is salvaged/);
+    for (const [vm, flags] of [["hurt", "--yes"], ["mended", "--name mended"]] as const) {
+      assert.match(await must(`backup restore hurt --salvage ${flags}`), lost);
+      await onDisks("read", vm, 1, 7);
+      const data = (await disksOf(vm))[1]?.path.replace("/vms", root.path) ?? "";
+      await run("qemu-img", "compare", data, root.at("all/disk1.raw"));
+    }
+    const work = root.at("ds/.virtxd/work");
+    assert.deepEqual(globSync("*/*", { cwd: work }), []);
+
     await Deno.truncate(file, 100);
     assert.match(await must(`backup download hurt ${root.at("none")} --salvage`), /bytes 0-2097151 are lost/);
+    await Deno.truncate(file.replace("disk1.qcow2", "domain.xml"), 100);
+    assert.match(
+      await must("backup restore hurt --salvage --name rest"),
+      /domain.xml of the backup is lost.*bytes 0-2097151 of/,
+    );
+    await onDisks("read", "rest", 1, 0);
   });
 
   await t.step("bad requests are refused with their cause", async () => {

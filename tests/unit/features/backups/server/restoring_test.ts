@@ -119,6 +119,11 @@ Deno.test("a backup brings back the whole machine", async (t) => {
     giveNewTpmKey(storage.tpm);
     assert.deepEqual((await backups.verify(uuid)).unrestorable?.map(({ name }) => name), [made.name]);
     await assert.rejects(restore(made, "keyless"), /a key that this cluster lacks/);
+    const salvaged = planNewVm({ backup: made, backups: [made] }, { name: "keyless", salvage: true }).vmdef;
+    assert.equal(
+      await storage.tpm.read({ ...tpm, vm: await vms.create({ vmdef: salvaged, host: "" }) }),
+      undefined,
+    );
   });
 });
 
