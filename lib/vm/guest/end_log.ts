@@ -96,6 +96,8 @@ export class EndLog implements AsyncDisposable {
   readonly #searches = new Map<string, Promise<void>>();
   /** The runs from the file that this process has not seen alive. */
   readonly #inherited = new WeakSet<Run>();
+  /** The runs that were found paused, and have not been resumed since. */
+  readonly #idle = new WeakSet<Run>();
   readonly #ending = new WeakSet<Run>();
   readonly #writes = new Coalescer<"all">(() => this.#write());
   readonly #held = new DisposableStack();
@@ -242,7 +244,8 @@ export class EndLog implements AsyncDisposable {
       if (told === undefined || this.#runs.get(vm) !== before) continue;
       const runstate = runstateOf(told.state, told.reason);
       if (before === undefined) {
-        if (runstate === Runstate.running || runstate === Runstate.paused) this.#begin(vm);
+        if (runstate === Runstate.running) this.#begin(vm);
+        else if (runstate === Runstate.paused) this.#begin(vm, { isIdle: true });
       } else if (told.state === DomainState.shutoff) {
         await this.#end(vm, before, this.#missedCause(vm, before, told.reason));
       }
@@ -253,6 +256,8 @@ export class EndLog implements AsyncDisposable {
     const { monitor } = this.#o;
     if (reason === ShutoffReason.saved) return undefined;
     if (run.rebooted) return "host_down";
+    // libvirt merges a snapshot of a VM that is off in a paused QEMU, which comes and goes without events.
+    if (reason === ShutoffReason.shutdown && this.#idle.has(run)) return undefined;
     const causes: Partial<Record<number, EndCause>> = {
       [ShutoffReason.destroyed]: undefined,
       [ShutoffReason.migrated]: undefined,
@@ -264,8 +269,10 @@ export class EndLog implements AsyncDisposable {
     return reason in causes ? causes[reason] : "unknown";
   }
 
-  #begin(vm: string): void {
-    this.#runs.set(vm, { pid: this.#o.hypervisor.qemuPid(vm, this.#libvirtName(vm)) });
+  #begin(vm: string, { isIdle = false } = {}): void {
+    const run: Run = { pid: this.#o.hypervisor.qemuPid(vm, this.#libvirtName(vm)) };
+    this.#runs.set(vm, run);
+    if (isIdle) this.#idle.add(run);
     this.#crashes.close(vm);
     inBackground(this.cancelRestart(vm));
     this.#store();

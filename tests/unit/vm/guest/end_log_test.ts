@@ -36,6 +36,8 @@ class Scene {
   left: number | undefined;
   pid: number | undefined = 1;
   #reason: number | undefined;
+  #isPaused = false;
+  #sampled = (): void => {};
   #listener = (_event: object): void => {};
   readonly #parts = {
     monitor: {
@@ -43,12 +45,16 @@ class Scene {
       domain: () => this.domain,
       domains: () => [this.domain],
       onEvent: (listener: (event: object) => void) => void (this.#listener = listener),
-      onSample() {},
+      onSample: (listener: () => void) => void (this.#sampled = listener),
     },
     hypervisor: {
       state: () =>
         Promise.resolve({
-          state: this.#reason === undefined ? DomainState.running : DomainState.shutoff,
+          state: this.#isPaused
+            ? DomainState.paused
+            : this.#reason === undefined
+            ? DomainState.running
+            : DomainState.shutoff,
           reason: this.#reason,
         }),
       driver: "QEMU",
@@ -82,6 +88,17 @@ class Scene {
     await delay(0);
   }
 
+  /** libvirt merges a snapshot of a VM that is off: a paused QEMU comes and goes without events. */
+  async merge(): Promise<void> {
+    for (const isPaused of [true, false]) {
+      this.#isPaused = isPaused;
+      if (isPaused) this.domain.runstate = Runstate.paused;
+      else this.#off(ShutoffReason.shutdown);
+      this.#sampled();
+      await delay(0);
+    }
+  }
+
   async lease(left: number | undefined): Promise<void> {
     this.left = left;
     const more = {
@@ -113,6 +130,7 @@ const STEPS: Readonly<Record<string, (scene: Scene) => unknown>> = {
   watchdog: (s) => s.event(-1, 0, "watchdog"),
   start: (s) => s.event(LifecycleEvent.started, 0),
   pause: (s) => s.domain.runstate = Runstate.paused,
+  merge: (s) => s.merge(),
   stop: asked("stop"),
   kill: asked("kill"),
   policy: asked("io_error"),
@@ -141,6 +159,8 @@ const CASES: Readonly<Record<string, string>> = {
   "watchdog, hour, crash": "crashed",
   "policy, destroy": "io_error",
   "sigterm, destroy": "",
+  "sigterm, destroy, merge": "",
+  "destroy, merge": "",
   "save": "",
   "stop, exit": "",
   "stop, missed exit": "",
