@@ -6,12 +6,14 @@ import { disksIn, targetOf } from "../devices/disks.ts";
 import { ownNetworkPath } from "../network_volumes.ts";
 import { parseAllDisks } from "../parse.ts";
 import { isImageFile } from "../../model/storage/image.ts";
-import { attribute, child, descend, element, printXml } from "../xml/element.ts";
+import { attribute, child, descend, element, printXml, type XmlElement } from "../xml/element.ts";
 import { fileIn, foreignBases, layerElements, rootElement } from "../devices/layers.ts";
 import { sourcePath } from "../parse_devices.ts";
 import { isVolume } from "../../model/storage/volume.ts";
 import { IF_OVERLAY, MERGE_OVERLAY } from "../../model/storage/libvirt_snapshots.ts";
 import { foreignBasesOf } from "../foreign_bases.ts";
+
+const IN_PARTS = "is only a part of the disk, or has it in a part";
 
 /**
  * Why virtxd must not copy or enlarge a file as the image that its name says, or undefined if it may. Other
@@ -36,13 +38,27 @@ export function plainImageProblem(xml: string, path: string): string | undefined
       format === "qcow2" ? `; ${IF_OVERLAY}` : ""
     }`;
   }
-  const source = child(disk, "source");
-  if (child(disk, "shareable")) return "is shared with other VMs";
   const base = isHostFile(path) || isImageFile(fileIn(child(own, "backingStore")))
     ? undefined
     : child(own, "backingStore");
-  const hasParts = child(source, "slices") ?? child(source, "dataStore") ?? child(base, "source");
-  return hasParts && "is only a part of the disk, or has it in a part";
+  return wholeDiskProblem(disk) ?? (child(base, "source") && IN_PARTS);
+}
+
+/**
+ * Why a backup must not take the place of a disk, or undefined if it may. A restore reads nothing of it, so
+ * another tool's overlay may have any name and any backing files.
+ */
+export function replacedImageProblem(xml: string, path: string): string | undefined {
+  const disk = disksIn(xml).find((one) => sourcePath(one) === path && attribute(one, "device") !== "cdrom");
+  return disk && isForeignOverlay(xml, path) ? wholeDiskProblem(disk) : plainImageProblem(xml, path);
+}
+
+function wholeDiskProblem(disk: XmlElement): string | undefined {
+  if (child(disk, "shareable")) return "is shared with other VMs";
+  for (let at: XmlElement | undefined = disk; at; at = child(at, "backingStore")) {
+    if (descend(at, "source", "slices") ?? descend(at, "source", "dataStore")) return IN_PARTS;
+  }
+  return undefined;
 }
 
 /**
@@ -57,7 +73,7 @@ export function isEncrypted(xml: string, path: string): boolean {
 }
 
 /** Whether a disk's backing file or its name shows that another tool has made it an overlay. */
-export function isForeignOverlay(xml: string, path: string): boolean {
+function isForeignOverlay(xml: string, path: string): boolean {
   return diskRef(path).inFilePool && formatOf(xml, path) === "qcow2" && !isEncrypted(xml, path) &&
     (hasForeignExtension(path) || foreignBasesOf(xml, path).length > 0);
 }

@@ -2,9 +2,9 @@
 /** The rules for new disks that are copies of other disks. */
 import {
   declaredChain,
-  isForeignOverlay,
   plainImageProblem,
   poolVolume,
+  replacedImageProblem,
 } from "../../domain_xml/checks/disk_files.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { diskRef, isHostFile } from "../../model/storage/disk_ref.ts";
@@ -35,17 +35,17 @@ export function sourceObstacles(
   def: Vmdef,
   { xml, ova }: { readonly xml?: string | undefined; readonly ova?: string | undefined },
 ): readonly DefinitionObstacle[] {
-  const problemOf = (source: string) => {
+  const problemOf = (source: string, isReplaced: boolean) => {
     const archive = inOva(source)?.ova;
     if (archive !== undefined) {
       return archive === ova ? undefined : msg`is in an OVA that is not being imported`;
     }
-    return xml === undefined ? msg`needs clone_of` : plainImageProblem(xml, source);
+    if (xml === undefined) return msg`needs clone_of`;
+    return isReplaced ? replacedImageProblem(xml, source) : plainImageProblem(xml, source);
   };
   return namedDisks(def).flatMap(([field, { source, backup }]) => {
     if (source === undefined) return [];
-    const replacesOverlay = backup !== undefined && xml !== undefined && isForeignOverlay(xml, source);
-    const problem = replacesOverlay ? undefined : problemOf(source);
+    const problem = problemOf(source, backup !== undefined);
     if (problem === undefined) return [];
     return [{
       code: "invalid",

@@ -5,6 +5,7 @@ import { VirtxError } from "../../../../lib/model/error.ts";
 import type { Disk, Vmdef } from "../../../../lib/model/vm.ts";
 import type { FaultHook } from "../../../../lib/std/fault.ts";
 import { run } from "../../../support/run.ts";
+import { replacedImageProblem } from "../../../../lib/domain_xml/checks/disk_files.ts";
 import { diskAt } from "../../../support/shared_storage.ts";
 import { TempDir } from "../../../support/temp_dir.ts";
 import { VmHost } from "../../../support/vm_host.ts";
@@ -29,6 +30,21 @@ async function withWeb(fault?: FaultHook) {
   };
   return { ...host, host, vm, has, [Symbol.asyncDispose]: () => host[Symbol.asyncDispose]() };
 }
+
+Deno.test("a restore replaces an overlay of any name, unless the disk is shared or a part of a file", () => {
+  const path = "/vms/ds/web.snap1";
+  const base = `<backingStore type="file"><format type="raw"/><source file="${OLD}"/></backingStore>`;
+  const problemWith = (more: string, inSource = ""): string | undefined =>
+    replacedImageProblem(
+      `<domain><devices><disk type="file" device="disk"><driver type="qcow2"/>
+        <source file="${path}">${inSource}</source>${more}</disk></devices></domain>`,
+      path,
+    );
+  assert.deepEqual([problemWith(""), problemWith(base)], [undefined, undefined]);
+  assert.equal(problemWith(`${base}<shareable/>`), "is shared with other VMs");
+  assert.match(problemWith("", "<slices/>") ?? "", /only a part/);
+  assert.equal(problemWith("<encryption/>"), "is encrypted");
+});
 
 Deno.test("the disk of a VM that is off moves and grows with its data", async () => {
   await using scene = await withWeb();
