@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { XmlDocument, type XmlNode } from "./xml/document.ts";
-import { element } from "./xml/element.ts";
+import { attribute, element } from "./xml/element.ts";
 import { fileIn } from "./devices/layers.ts";
 
 type BasesOf = (
@@ -18,12 +18,39 @@ export async function withWholeChains(xml: string, basesOf: BasesOf): Promise<st
     if (last === disk) continue;
     for (const { path, format } of await basesOf(fileIn(last))) {
       if (format === undefined) break; // libvirt refuses such a chain, and says why
-      const [type, key] = path.startsWith("/dev/") ? ["block", "dev"] : ["file", "file"];
-      const parts = [element("format", { type: format }), element("source", { [key]: path })];
-      last = last.append(element("backingStore", { type }, parts));
+      last = appendBase(last, path, format);
     }
   }
   return document.print();
+}
+
+/**
+ * Names the backing files of qcow2 disks in their definition, which libvirt then follows instead of headers.
+ * @param bases by the file above each
+ */
+export function withNamedBases(
+  xml: string,
+  bases: ReadonlyMap<string, { readonly path: string; readonly format: string }>,
+): string {
+  if (bases.size === 0) return xml;
+  const document = XmlDocument.parse(xml, "domain");
+  for (const disk of document.root.child("devices")?.children ?? []) {
+    const unnamed = new Map(bases); // headers may form a loop
+    let last = lowest(disk);
+    while (attribute(last.child("driver") ?? last.child("format"), "type") === "qcow2") {
+      const base = unnamed.get(fileIn(last));
+      if (base === undefined) break;
+      unnamed.delete(fileIn(last));
+      last = appendBase(last, base.path, base.format);
+    }
+  }
+  return document.print();
+}
+
+function appendBase(image: XmlNode, path: string, format: string): XmlNode {
+  const [type, key] = path.startsWith("/dev/") ? ["block", "dev"] : ["file", "file"];
+  const parts = [element("format", { type: format }), element("source", { [key]: path })];
+  return image.append(element("backingStore", { type }, parts));
 }
 
 function lowest(image: XmlNode): XmlNode {

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { msg } from "../model/message.ts";
-import { isBelow, OWN_DIRECTORY, VARIABLES_ROOT } from "../model/paths.ts";
+import { isBelow, isOwn, OWN_DIRECTORY, SEEDS_ROOT, VARIABLES_ROOT } from "../model/paths.ts";
+import { hasForeignExtension } from "../model/storage/disk_ref.ts";
 import { isSnapshotFile } from "../model/storage/snapshot.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Files } from "../posix/files.ts";
@@ -30,7 +31,7 @@ export class ImageFiles {
    * @throws VirtxError invalid: it is not a regular file
    */
   async mark(path: string): Promise<FileMark | undefined> {
-    const { name, directory } = imageAt(path);
+    const { name, directory } = deletableAt(path);
     if ((await this.#tree.missing(directory)).length > 0) return undefined;
     const file = this.#tree.at(name);
     const facts = await this.#files.lstat(file);
@@ -129,6 +130,13 @@ export function imageAt(path: string): { readonly name: string; readonly directo
   const location = locateDisk(path);
   if (location.kind === "file") return location;
   throw new VirtxError("invalid", msg`block devices are never deleted`);
+}
+
+/** Like {@link imageAt}, but with any extension: other tools name their overlays and copies as they like. */
+export function deletableAt(path: string): { readonly name: string; readonly directory: string } {
+  if (!hasForeignExtension(path) || isOwn(path) || isBelow(path, SEEDS_ROOT)) return imageAt(path);
+  const name = nameBelowRoot(path);
+  return { name, directory: splitName(name).directory };
 }
 
 /**

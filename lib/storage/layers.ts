@@ -374,6 +374,13 @@ export class Layers {
     await this.#o.qemuImg.rebase(file, base);
   }
 
+  /** The same for an overlay of another tool, whose backing file may have any name. */
+  async rebaseOverlay(path: string, base: string, format: "qcow2" | "raw"): Promise<void> {
+    const file = await this.#at(path);
+    await inspectImage(this.#files, file, "qcow2", () => true);
+    await this.#o.qemuImg.rebase(file, base, format);
+  }
+
   /** Deletes a file of a snapshot for good. May be repeated. */
   async remove(path: string): Promise<void> {
     const file = await this.#own(path);

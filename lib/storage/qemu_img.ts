@@ -344,9 +344,9 @@ export class QemuImg {
   }
 
   /** Names another backing file in a header. No data is read or moved. Throws as {@link fill}. */
-  async rebase(path: string, base: string): Promise<void> {
+  async rebase(path: string, base: string, format?: "qcow2" | "raw"): Promise<void> {
     const args = ["rebase", "-q", "-f", "qcow2", THE_FILE];
-    await this.#run({ path, args, literal: naming(base), maxMiB: DISK_MAX_MIB });
+    await this.#run({ path, args, literal: naming(base, format), maxMiB: DISK_MAX_MIB });
   }
 
   /** Writes an image into its first base, and leaves it as it is. Throws as {@link fill}. */
@@ -563,9 +563,9 @@ function filesOf({ file, bases = [] }: Content): readonly string[] {
 }
 
 /** The options that write a backing file into a header, without opening it. */
-function naming(base: string): readonly string[] {
+function naming(base: string, format = base.endsWith(".qcow2") ? "qcow2" : "raw"): readonly string[] {
   if (base === "") return ["-u", "-b", ""];
-  return ["-u", "-b", base, "-F", base.endsWith(".qcow2") ? "qcow2" : "raw"];
+  return ["-u", "-b", base, "-F", format];
 }
 
 /** Why qemu-img failed: its own message, without the name of the program and of the temporary file. */

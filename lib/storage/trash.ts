@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { dirname, resolve } from "node:path/posix";
 import { logFailure } from "../diagnostics/defect.ts";
 import { inNetworkPool } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
@@ -13,10 +14,10 @@ import { type Files, parentOf } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { type FileMark, isSameFile } from "./drivers/file_mark.ts";
-import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
-import { nameBelowRoot, splitName } from "./location.ts";
+import { deletableAt, IMAGE_DIRECTORY_MODE, ImageFiles } from "./image_files.ts";
+import { type ImageFormat, nameBelowRoot, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
-import { backingName, QCOW2_START_BYTES } from "./formats/qcow2.ts";
+import { backingName, hasRawBase, QCOW2_START_BYTES } from "./formats/qcow2.ts";
 import { entryName, TRASH, TrashClaims } from "./trash_claims.ts";
 import { isStateCopy, statePartAt } from "./state_files.ts";
 import {
@@ -63,6 +64,14 @@ export interface TrashOptions {
   readonly health?: Health | undefined;
   /** Fault points: `recorded`, `renamed`, `linked`, `unlinked`, `moved`, `claimed`, `emptied`. */
   readonly fault: FaultHook;
+}
+
+/** The backing file in the header of a deleted image. */
+export interface NamedBase {
+  readonly path: string;
+  readonly format: ImageFormat;
+  /** Whether the header names it from the image's directory. */
+  readonly isRelative: boolean;
 }
 
 /** The files of an entry that is restored. */
@@ -170,17 +179,29 @@ export class Trash {
   /** The backing files that deleted images name, each with its entry and the name of its VM. */
   async bases(): Promise<readonly { readonly base: string; readonly id: string; readonly name: string }[]> {
     const found: { base: string; id: string; name: string }[] = [];
-    for (const { id, info, images = [] } of await this.list()) {
-      for (const image of images) {
-        const base = await this.#files.readStart(image, QCOW2_START_BYTES).then(backingName).catch(
-          (error) => {
-            if (!isInvalid(error)) throw error; // a damaged image needs nothing
-          },
-        );
-        if (base) found.push({ base, id, name: info?.name ?? "" });
+    for (const entry of await this.list()) {
+      for (const { path } of (await this.basesIn(entry)).values()) {
+        found.push({ base: path, id: entry.id, name: entry.info?.name ?? "" });
       }
     }
     return found;
+  }
+
+  /** What the headers of an entry's images name, by the original paths of these. */
+  async basesIn({ images }: TrashEntry): Promise<ReadonlyMap<string, NamedBase>> {
+    const bases = new Map<string, NamedBase>();
+    for (const [path, trashed] of images ?? []) {
+      try {
+        const start = await this.#files.readStart(trashed, QCOW2_START_BYTES);
+        const name = backingName(start);
+        if (!name) continue;
+        const format = hasRawBase(start) ? "raw" : "qcow2";
+        bases.set(path, { path: resolve(dirname(path), name), format, isRelative: !name.startsWith("/") });
+      } catch (error) {
+        if (!isInvalid(error)) throw error; // a damaged image needs nothing
+      }
+    }
+    return bases;
   }
 
   /**
@@ -260,7 +281,7 @@ export class Trash {
 
   #placed(file: Located, target: RestoreTarget | undefined): Located {
     const path = placeOf(file.path, target);
-    return { ...file, path, original: file.bin ? "" : this.#tree.at(imageAt(path).name) };
+    return { ...file, path, original: file.bin ? "" : this.#tree.at(deletableAt(path).name) };
   }
 
   /** The files of an entry that the trash could not take, and that are still in place. */
@@ -370,7 +391,7 @@ export class Trash {
         else if (await bin.find({ path, mark }) !== "named") throw taken(path, way);
         continue;
       }
-      const { directory } = imageAt(path);
+      const { directory } = deletableAt(path);
       const isFree = (await this.#tree.missing(directory)).length > 0 || !await this.#files.lstat(original);
       if (isFree) free.push(path);
       else if (!await this.#images.isOne(trashed, original)) throw taken(path, way);

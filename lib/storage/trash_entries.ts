@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { inNetworkPool } from "../model/storage/disk_ref.ts";
+import { inNetworkPool, mayBeQcow2 } from "../model/storage/disk_ref.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { errorDetail, VirtxError } from "../model/error.ts";
 import { mention, type Message, msg } from "../model/message.ts";
@@ -10,7 +10,7 @@ import type { Tree } from "../posix/tree.ts";
 import { mapConcurrently } from "../std/concurrently.ts";
 import { type FileMark, isSameOrCopy } from "./drivers/file_mark.ts";
 import type { NativeTrash } from "./drivers/native.ts";
-import { imageAt, ImageFiles } from "./image_files.ts";
+import { deletableAt, ImageFiles } from "./image_files.ts";
 import { pathOf, splitName } from "./location.ts";
 import type { Pools } from "./pools.ts";
 import { statePartAt } from "./state_files.ts";
@@ -53,8 +53,8 @@ export interface TrashEntry {
   /** Whether a host is restoring or emptying it, or was interrupted while doing so. */
   readonly busy: boolean;
   readonly files: readonly { readonly path: string; readonly state: TrashedState }[];
-  /** The real paths of its files that are qcow2 images. */
-  readonly images?: readonly string[];
+  /** Its files that may be qcow2 images: the real paths by the original ones. */
+  readonly images?: ReadonlyMap<string, string>;
   /** Its files with UEFI variables or TPM state: the real paths by the original ones. */
   readonly stateFiles?: ReadonlyMap<string, string>;
   /** The space that its files take on the storage. */
@@ -164,7 +164,7 @@ export class TrashEntries {
       const facts = await this.#files.lstat(trashed);
       if (facts === undefined) continue;
       const isForeign = !facts.isFile || !isSameOrCopy(await this.#images.markAt(trashed), file.mark);
-      const original = this.#tree.at(imageAt(file.path).name);
+      const original = this.#tree.at(deletableAt(file.path).name);
       located.push({ ...file, trashed, original, isForeign, bytes: facts.blocks * BLOCK_BYTES });
     }
     return located;
@@ -225,7 +225,7 @@ export class TrashEntries {
 
   /** The space that a file takes before it moves to the trash. */
   async usedBytes(path: string): Promise<number | undefined> {
-    const facts = await this.#files.lstat(this.#tree.at(imageAt(path).name));
+    const facts = await this.#files.lstat(this.#tree.at(deletableAt(path).name));
     return facts && facts.blocks * BLOCK_BYTES;
   }
 
@@ -240,7 +240,7 @@ export class TrashEntries {
     for (const { path, pool } of info.files) {
       if (inNetworkPool(path) && pool === "") continue;
       try {
-        const { directory } = imageAt(path);
+        const { directory } = deletableAt(path);
         if (pool === "" || directory === pool || directory.startsWith(`${pool}/`)) continue;
       } catch (error) {
         throw VirtxError.wrap(error, msg`its info.json is not as virtxd writes it: "${mention.path(path)}"`);
@@ -274,7 +274,7 @@ export class TrashEntries {
   /** Whether a file in the trash also has its original name. */
   async isBack({ path, mark, trashed, original, bin }: Located): Promise<boolean> {
     if (bin) return await bin.find({ path, mark }) === "named";
-    if ((await this.#tree.missing(imageAt(path).directory)).length > 0) return false;
+    if ((await this.#tree.missing(deletableAt(path).directory)).length > 0) return false;
     return await this.#files.lstat(original) !== undefined && await this.#images.isOne(trashed, original);
   }
 
@@ -340,7 +340,7 @@ export class TrashEntries {
         async (file) => ({ path: file.path, state: await stateOf(file) }),
       );
       const unseen = info.files.filter((_, at) => files[at]?.state === "unseen");
-      const images = located.filter(({ path, isForeign }) => path.endsWith(".qcow2") && !isForeign);
+      const images = located.filter(({ path, isForeign }) => mayBeQcow2(path) && !isForeign);
       const bytes = located.reduce((sum, { bytes }) => sum + bytes, 0);
       const states = located.filter(({ path, isForeign }) => statePartAt(path) && !isForeign);
       return {
@@ -349,7 +349,7 @@ export class TrashEntries {
         damage: "",
         busy,
         files,
-        images: images.map(({ trashed }) => trashed),
+        images: new Map(images.map(({ path, trashed }) => [path, trashed])),
         stateFiles: new Map(states.map(({ path, trashed }) => [path, trashed])),
         bytes,
         mibByPool: mibByPool(located),

@@ -13,7 +13,7 @@ import { type Files, parentOf } from "../posix/files.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { type FileMark, isSameFile } from "./drivers/file_mark.ts";
-import { IMAGE_DIRECTORY_MODE, imageAt, ImageFiles } from "./image_files.ts";
+import { deletableAt, IMAGE_DIRECTORY_MODE, ImageFiles } from "./image_files.ts";
 import { nameBelowRoot, splitName } from "./location.ts";
 import { isDiskFull } from "./disk_full.ts";
 import { entryName } from "./trash_claims.ts";
@@ -104,7 +104,7 @@ export class TrashRemoval {
     const checked = new Set<string>();
     for (const path of paths) {
       try {
-        const { name, directory } = imageAt(path);
+        const { name, directory } = deletableAt(path);
         const file = await this.#files.mountedFile(this.#tree.at(name));
         if (file === undefined) continue;
         if (file.isMountRoot) throw new VirtxError("conflict", msg`it is a mount point`);
@@ -190,7 +190,7 @@ export class TrashRemoval {
         const found = await this.#images.mark(path);
         if (found === undefined) continue;
         if (isSameFile(found, mark)) {
-          const pool = await this.#images.poolOf(imageAt(path).directory);
+          const pool = await this.#images.poolOf(deletableAt(path).directory);
           const usedBytes = pool === "" ? undefined : await this.#entries.usedBytes(path);
           files.push({ n, path, sizeBytes: mark.bytes, usedBytes, mark, pool });
         } else this.#tellOfAnother(removal, path);

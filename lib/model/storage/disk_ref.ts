@@ -127,6 +127,11 @@ export function hasForeignExtension(path: string): boolean {
   return diskRef(path).inFilePool && !/\.(qcow2|raw|iso)$/.test(path);
 }
 
+/** Whether a file in a pool may be a qcow2 image, by its name. */
+export function mayBeQcow2(path: string): boolean {
+  return diskRef(path).inFilePool && !/\.(raw|iso|fd)$/.test(path);
+}
+
 /** Whether it is a network pool or a volume in one. Its driver then has the parts of NativeDisks. */
 export function inNetworkPool(path: string): boolean {
   const { medium, identity } = TRAITS[kindOf(path)];

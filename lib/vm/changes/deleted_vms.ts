@@ -60,6 +60,8 @@ import {
   withListFields,
 } from "../../model/message.ts";
 import { quoteIfNeeded } from "../../std/quote.ts";
+import { withNamedBases } from "../../domain_xml/whole_chains.ts";
+import { type MovingOverlays, movingOverlays, relinkOverlays } from "./deleted_overlays.ts";
 import { findLeftDisks, type LeftDiskRecords, type LeftDisks } from "./left_disks.ts";
 
 const HOUR_MS = 3_600_000;
@@ -105,6 +107,7 @@ interface UndeletePlan {
   readonly edited: (xml: string) => string;
   /** About the disks that it has left outside the trash. */
   readonly warnings?: readonly MessageLike[];
+  readonly overlays?: MovingOverlays;
 }
 
 interface EntryPlan extends UndeletePlan {
@@ -316,11 +319,12 @@ export class DeletedVms implements TrashUseCases {
 
   /** Decides under which UUID and paths an entry comes back. @throws VirtxError invalid, duplicate */
   async #plan(
-    { id }: TrashEntry,
+    entry: TrashEntry,
     info: TrashInfo,
     { name, remove_nets: macs = [] }: UndeleteOptions,
   ): Promise<UndeletePlan> {
-    const { inventory, storage, context, vmOwners } = this.#o;
+    const { inventory, storage, context, vmOwners, trash } = this.#o;
+    const { id } = entry;
     const { changes, warnings } = await this.#leftDisks(info, name !== undefined);
     // It may have come back from a backup since, and changed hands.
     const owner = await vmOwners?.of(info.vm);
@@ -352,8 +356,10 @@ export class DeletedVms implements TrashUseCases {
     if (namesake) {
       throw new VirtxError("duplicate", msg`VM ${namesake.uuid} has the name "${name}"; choose another`);
     }
+    // The definition names their bases, since a crash may come before the headers are corrected.
+    const overlays = await movingOverlays(trash, entry);
     const renamed = (newUuid?: string) => (xml: string) =>
-      renamedXml(trimmed(xml), { name, paths, newUuid, context });
+      renamedXml(withNamedBases(trimmed(xml), overlays), { name, paths, newUuid, context });
     const isCopy = exists || (await reserved(info.vm, renamed())).length > 0;
     const newUuid = isCopy ? crypto.randomUUID() : undefined;
     if (newUuid) requireNone(await reserved(newUuid, renamed(newUuid)), verb);
@@ -362,6 +368,7 @@ export class DeletedVms implements TrashUseCases {
       uuid: newUuid ?? info.vm,
       target: { vm: newUuid, paths: { ...paths, ...(isTaken || isCopy) && variables } },
       edited: renamed(newUuid),
+      overlays,
       warnings,
     };
   }
@@ -413,16 +420,17 @@ export class DeletedVms implements TrashUseCases {
   }
 
   /** Names the new paths in the headers of moved layers. virtxd never follows these, but other tools do. */
-  async #relink({ stored, target }: UndeletePlan): Promise<readonly MessageLike[]> {
+  async #relink({ stored, target, overlays }: UndeletePlan): Promise<readonly MessageLike[]> {
     const tree = ifReadable(() => target && readTree(stored.xml ?? ""));
-    const warnings: MessageLike[] = [];
+    const { layers } = this.#o.storage;
+    const warnings = overlays && target ? [...await relinkOverlays(layers, overlays, target.paths)] : [];
     for (const [disk, { parents }] of Object.entries(tree?.disks ?? {})) {
       for (const [id, parent] of Object.entries(parents)) {
         const layer = target?.paths[fileOf({ disk, id })];
         const base = target?.paths[fileOf({ disk, id: parent })];
         if (layer === undefined || base === undefined) continue;
         await onStorage(msg`"${layer}" still names its old backing file`, async () => {
-          await this.#o.storage.layers.rebase(layer, base);
+          await layers.rebase(layer, base);
         }).catch((error) => warnings.push(errorDetail(error)));
       }
     }

@@ -1,8 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isDeepStrictEqual } from "node:util";
-import { diskRef, hostFileProblem, inNetworkPool } from "../../model/storage/disk_ref.ts";
+import {
+  diskRef,
+  hasForeignExtension,
+  hostFileProblem,
+  inNetworkPool,
+} from "../../model/storage/disk_ref.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
-import { type ErrorKind, type FieldIssue, fieldIssue, VirtxError } from "../../model/error.ts";
+import { type ErrorKind, type FieldIssue, fieldIssue, ignoring, VirtxError } from "../../model/error.ts";
 import { isImportedCd } from "../../model/storage/ova.ts";
 import { isoNameIn } from "../../model/storage/image.ts";
 import { withoutSettings } from "../../model/definition/settings.ts";
@@ -62,7 +67,7 @@ export interface DiskPlan {
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
-  storage: Pick<Storage, "disks" | "contents" | "files">,
+  storage: Pick<Storage, "disks" | "contents" | "files" | "paths">,
   def: Vmdef,
   old: Vmdef | undefined,
   tag: string,
@@ -133,6 +138,7 @@ export async function planDisks(
         throw error;
       }
       disks.push(disk);
+      if (isRestored && error.kind === "invalid" && await isOfAnotherTool(storage, disk.path)) continue;
       // Clients send back the last size that is known of an iSCSI disk, which nothing here can change.
       if (kept !== undefined && staysAsItIs(isRemote ? { ...disk, size: 0 } : disk, kept)) continue;
       const problem = kept && hostFileProblem(disk.path);
@@ -149,6 +155,13 @@ export async function planDisks(
     dropped: [...before.values()].flatMap((namesakes) => namesakes.find(ownsStorage) ?? []),
   };
   return { plan, obstacles, misnamed };
+}
+
+/** Whether a file exists, and has a name or a backing file that only other tools give a disk. */
+async function isOfAnotherTool(storage: Pick<Storage, "disks" | "paths">, path: string): Promise<boolean> {
+  if (!diskRef(path).inFilePool) return false;
+  const found = hasForeignExtension(path) ? storage.disks.mark(path) : storage.paths.backingFile(path);
+  return await found.catch(ignoring("invalid")) !== undefined;
 }
 
 /** The space of a copy. A full mirror also writes the holes as zeros, unless a raw disk discards them. */

@@ -3,7 +3,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { TrashUndo } from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorDetail, VirtxError } from "../../model/error.ts";
-import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
+import { hasForeignExtension, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { mention, type MessageLike, msg, safe, withListFields } from "../../model/message.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { type MachineState, partsOf } from "../../storage/state_copies.ts";
@@ -177,6 +177,10 @@ async function requireEarlier(
   paths: Readonly<Record<string, string>>,
 ): Promise<void> {
   for (const { earlier } of disks.filter(({ earlier }) => earlier !== "")) {
+    if (hasForeignExtension(earlier)) {
+      const why = msg`the name of the earlier disk "${earlier}" does not tell its format`;
+      throw new VirtxError("conflict", msg`${why}; attach it with virsh`);
+    }
     const file = files.find(({ path }) => (paths[path] ?? path) === earlier);
     if (file?.state === "kept") continue;
     if (file?.state === "foreign") throw lost(earlier);

@@ -2,7 +2,7 @@
 import { requireNoStream } from "../../domain_xml/copies/streams.ts";
 import { VirtxError } from "../../model/error.ts";
 import { joined, type Message, messageAt, msg, safe } from "../../model/message.ts";
-import { supports } from "../../model/storage/disk_ref.ts";
+import { diskRef, supports } from "../../model/storage/disk_ref.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Mode } from "../../model/dry_run.ts";
@@ -24,6 +24,7 @@ import { requireUnprotected } from "../changes/deletion_protection.ts";
 import { unwiped } from "../changes/disks.ts";
 import { asDeleted, keptDisksInSnapshots } from "../changes/kept_disks.ts";
 import { deletedRetained, snapshotFiles } from "../changes/layered_disks.ts";
+import { type OwnFilesOptions, ownOverlaidFiles } from "../changes/overlaid_files.ts";
 import type { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { Precondition } from "../local/definition_tag.ts";
 import { offOrAhead } from "../local/local_vms.ts";
@@ -42,6 +43,7 @@ import { type PreconditionOptions, requireNoSavedMemory, requireUnchanged } from
 
 /** Dependencies of {@link planDelete}. */
 export interface DeletePlanOptions extends PreconditionOptions, DiskRemovalPlanOptions {
+  readonly storage: DiskRemovalPlanOptions["storage"] & OwnFilesOptions["storage"];
   readonly associations: Pick<VmAssociations, "checkDelete" | "effectsOf">;
   readonly wipes: Pick<LunWipes, "check">;
 }
@@ -55,6 +57,8 @@ export interface DeleteSteps {
   readonly hasQemu: boolean;
   /** The disks that outlive the VM, and need their snapshots merged first. The rest is then planned again. */
   readonly mergedDisks: readonly string[];
+  /** The files below other tools' overlays that go with them. */
+  readonly bases: readonly string[];
   readonly wipes: ReturnType<typeof deletionWipes> | undefined;
   readonly endingLeases: Parameters<typeof holdEndingLeases>[1];
   readonly change: ChangePlan;
@@ -91,6 +95,7 @@ export async function planDelete(
     deletestorage ? disks.filter(ownsStorage) : [],
     mode,
   );
+  const bases = await planBaseRemoval(o, { uuid, xml, def }, remove, mode);
   const retained = deletestorage ? await removableRetained(o, domain, alsoDisks !== undefined) : [];
   const merged: ReturnType<typeof keptDisksInSnapshots> = mode.isMerged
     ? { paths: [] }
@@ -113,6 +118,7 @@ export async function planDelete(
   const removal: Removal = deletestorage
     ? new Map([
       ...remove,
+      ...bases.remove,
       ...await removalOfExisting(o.storage, [...retained, ...ownLayers]),
       ...await ownVariables(o, domain),
     ])
@@ -132,7 +138,11 @@ export async function planDelete(
   // A guest has its LUNs open, and holds their leases.
   if (wipes && !hasQemu) await o.wipes.check(wipes);
   const unwipedLuns = wipe ? unmanagedDevices(def) : deletestorage ? unwiped(allDisks(def)) : undefined;
-  const deviations = warningsAbout("deletestorage", [...kept, unwipedLuns && safe(unwipedLuns)]);
+  const deviations = warningsAbout("deletestorage", [
+    ...kept,
+    ...bases.kept,
+    unwipedLuns && safe(unwipedLuns),
+  ]);
   // A real run reports these when it saves the associations.
   const losses = mode.isDryRun ? await o.associations.checkDelete({ uuid, def, pruned }) : [];
 
@@ -143,6 +153,7 @@ export async function planDelete(
     def,
     hasQemu,
     mergedDisks: merged.paths,
+    bases: [...bases.remove.keys()],
     wipes,
     endingLeases: { vm: uuid, old: def, removed: [...remove.keys()] },
     change: {
@@ -194,6 +205,24 @@ async function requireDeletable(
   // together with all of these disks.
   if (!deletestorage || allDisks(def).some(staysWritten)) await requireNoSavedMemory(o, uuid, "delete");
   return { domain, def };
+}
+
+/** An overlay that another tool has put on a disk has only a part of its data. The rest goes with it. */
+async function planBaseRemoval(
+  o: DeletePlanOptions,
+  vm: Parameters<typeof ownOverlaidFiles>[1],
+  removal: Removal,
+  mode: Mode,
+): ReturnType<typeof planDiskRemoval> {
+  const leaving = allDisks(vm.def).filter(({ path }) => removal.get(path) !== undefined);
+  const bases = leaving.length === 0 ? [] : await ownOverlaidFiles(o, vm);
+  const files = leaving.flatMap((disk) =>
+    bases.filter(({ id, path }) => id === disk.id && diskRef(path).inFilePool)
+      .map(({ path }): Disk => ({ ...disk, path }))
+  );
+  return files.length === 0
+    ? { remove: new Map(), kept: [] }
+    : await planDiskRemoval(o, vm.uuid, files, mode);
 }
 
 /**

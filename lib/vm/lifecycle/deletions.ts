@@ -21,7 +21,7 @@ import type { VmWork } from "../changes/work.ts";
 
 /** Dependencies of {@link Deletions}. */
 export interface DeletionsOptions extends DeletePlanOptions {
-  readonly storage: Pick<Storage, "disks" | "leases" | "states" | "tpm" | "trash" | "variables">;
+  readonly storage: Pick<Storage, "disks" | "leases" | "reach" | "states" | "tpm" | "trash" | "variables">;
   readonly work: VmWork;
   readonly changes: Changes;
   readonly associations: Pick<VmAssociations, "deleting" | "checkDelete" | "effectsOf">;
@@ -110,6 +110,10 @@ export class Deletions {
       outcome = await changes.apply(change);
       await vms.refresh(uuid);
     });
+    // The change only releases what the definition names. A record that stays expires soon.
+    await this.#o.owners.release(uuid, steps.bases).catch((error) =>
+      logFailure(log, "warn", "cannot release the backing files of a deleted VM", error, { vm: uuid })
+    );
     // These are not in the outcome, whose warning changes the status to say that storage was left.
     for (const loss of losses) control?.warn(loss);
     await this.#retireTpm(steps).catch((error) =>

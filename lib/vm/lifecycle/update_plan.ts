@@ -205,7 +205,7 @@ export async function planUpdate(
   }
 
   // The disks that it loses, and its snapshots.
-  // The trash cannot take these, and that must not prevent a restore.
+  // No undo could attach these again, so they stay.
   const stranded = checked.plan.dropped.filter(({ path }) =>
     source.replacesDisks && hasForeignExtension(path)
   );

@@ -68,7 +68,8 @@ export class LinkedClones {
 
   /**
    * Warns about restored images whose backing files have changed or disappeared. An image in the trash does
-   * not protect its backing file. Only the time of modification is compared, so a warning may be needless.
+   * not protect its backing file, unless that is in the trash with it. Only the time of modification is
+   * compared, so a warning may be needless.
    * @param since UTC milliseconds
    */
   async damages(images: readonly string[], since: number): Promise<readonly string[]> {
@@ -80,7 +81,7 @@ export class LinkedClones {
         const written = await this.#o.storage.paths.modifiedAt(base);
         if (written === undefined) {
           warnings.push(`"${image}" cannot be used: its backing file "${base}" is gone`);
-        } else if (written > since) {
+        } else if (written > since && !images.includes(base)) {
           warnings.push(
             `"${image}" may be damaged: its backing file "${base}" has changed since the deletion; check the data`,
           );

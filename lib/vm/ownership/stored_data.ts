@@ -175,13 +175,13 @@ export class StoredData {
   /** Undefined if there is no such entry, or if it is damaged. */
   async trashed(id: string): Promise<TrashedData | undefined> {
     const { storage, files, lastOwners } = this.#o;
-    const { info, images = [] } = (await storage.trash.list()).find((entry) => entry.id === id) ?? {};
+    const { info, images } = (await storage.trash.list()).find((entry) => entry.id === id) ?? {};
     if (info === undefined) return undefined;
     const { vm, host, xml, deletedAt } = info;
     const owner = await this.owners.of(vm);
     const sizes = new Map<string, number>();
-    for (const { n, path, sizeBytes } of info.files) {
-      const image = images.find((image) => image.endsWith(`/${n}`));
+    for (const { path, sizeBytes } of info.files) {
+      const image = images?.get(path);
       const measured = image === undefined ? undefined : await onStorage(
         msg`Cannot measure "${path}" in the trash`,
         () => measureImage(files, image, "qcow2"),

@@ -7,7 +7,7 @@
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { HostState } from "../../model/enums.ts";
 import { errorMessage, isAway, VirtxError } from "../../model/error.ts";
-import { diskRef, inNetworkPool } from "../../model/storage/disk_ref.ts";
+import { diskRef, inNetworkPool, mayBeQcow2 } from "../../model/storage/disk_ref.ts";
 import { errnoCode } from "../../posix/errno.ts";
 import type { Tree } from "../../posix/tree.ts";
 import type { Clock } from "../../std/clock.ts";
@@ -122,10 +122,7 @@ async function protectBases(
     if (!isOwn) keep(orphans.get(base), `backing file of a disk of ${name} in the trash`);
   }
   const images = items.filter(({ vms }) => vms.length === 0).flatMap((item) =>
-    item.parts.filter((path) => diskRef(path).inFilePool && path.endsWith(".qcow2")).map((path) => ({
-      path,
-      item,
-    }))
+    item.parts.filter(mayBeQcow2).map((path) => ({ path, item }))
   );
   await forEachConcurrently(PARALLEL_READS, images, async ({ path, item }) => {
     signal.throwIfAborted();

@@ -47,6 +47,36 @@ function deletedOf(
   });
 }
 
+Deno.test("another tool's overlays go to the trash with the disk's own file, and return on it", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared, host: { hypervisor, monitor } } = host;
+  const deleted = deletedOf(host);
+  const template = "/vms/ds/template.qcow2";
+  const overlays = ["/vms/ds/web/os.snap1", "/vms/ds/web/top.qcow2"] as const;
+  const uuid = await vms.create({ vmdef: WEB, host: "" });
+  const chain = [template, PATH, ...overlays];
+  for (const [at, path] of chain.entries()) {
+    const base = at === 0 ? [] : ["-u", "-F", "qcow2", "-b", chain[at - 1] ?? ""];
+    await run("qemu-img", "create", "-f", "qcow2", ...base, shared.at(path), "4M");
+  }
+  await hypervisor.define((await hypervisor.definition(uuid)).replace(PATH, overlays[1]));
+  await monitor.refresh(uuid);
+  const restored = async (name?: string): Promise<readonly string[]> => {
+    await vms.delete(uuid, { deletestorage: true });
+    assert.deepEqual(await shared.names(), ["template.qcow2"]);
+    const [entry, ...others] = await deleted.list();
+    const { vm, files, warnings } = await deleted.restore(entry?.id ?? "", { name });
+    assert.deepEqual([vm, warnings, others], [uuid, [], []]);
+    return files;
+  };
+  assert.deepEqual(await restored(), chain.slice(1).toReversed());
+  const moved = await restored("shop");
+  assert.deepEqual(moved, chain.slice(1).toReversed().map((path) => path.replace("web", "shop")));
+  const named = await host.storage.reach.chain(moved[0] ?? "", true);
+  assert.deepEqual(named.map(({ path }) => path), [...moved, template]);
+  assert.deepEqual(await restored(), moved);
+});
+
 Deno.test("a deleted VM comes back with its definition and disks, and is then like any other", async () => {
   await using host = await VmHost.start();
   const { vms } = host;
@@ -251,9 +281,8 @@ Deno.test("a restored clone comes with a warning if its backing file has changed
     await vms.delete(uuid, { deletestorage: true });
     await since();
     const [{ id } = assert.fail()] = await deleted.list();
-    const { warnings: [isNotDefined, ...warnings] } = await deleted.restore(id);
-    assert.match(isNotDefined ?? "", /it has a backing file/);
-    await vms.register(uuid);
+    const { vm, warnings } = await deleted.restore(id);
+    assert.equal(vm, uuid);
     return warnings.join();
   };
   assert.equal(await restore(() => Promise.resolve()), "");
