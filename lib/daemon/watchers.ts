@@ -8,6 +8,7 @@ import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
 import { DoubleFiles } from "../vm/ownership/double_files.ts";
 import { SIGN_MS } from "../vm/ownership/lun_guests.ts";
 import { MissingDisks } from "../vm/ownership/missing_disks.ts";
+import { SwitchedDisks } from "../vm/changes/switched_disks.ts";
 import { UndefinedVms } from "../vm/ownership/undefined_vms.ts";
 import { RECORD_DISKS_MS, UnrecordedDisks } from "../vm/ownership/unrecorded_disks.ts";
 import type { OtherHosts } from "./cluster.ts";
@@ -99,6 +100,17 @@ export function startWatchers(
   every(5_000, "compare the VMs with the host's memory", () => monitor.reportMemory(health));
   every(15_000, "give restored VMs what they had", () => vms.primitives.associations.catchUp());
   every(60_000, "look for the disks of all VMs", () => missingDisks.look());
+  const switchedDisks = new SwitchedDisks({
+    ...comparing,
+    hypervisor: parts.hypervisor,
+    owners: vms.owners,
+    queue: vms.primitives.queue,
+    storage,
+    clock,
+  });
+  const following = every(15_000, "follow disks that other tools switch", () => switchedDisks.look());
+  held.use(monitor.onEvent((event) => switchedDisks.hear(event)));
+  held.use(monitor.onSample(() => following.run()));
   if (parts.hypervisor.driver === "QEMU") {
     every(60_000, "limit the logs of serial consoles", tidyLogs);
     every(

@@ -25,8 +25,16 @@ import { targetOf } from "./devices/disks.ts";
 import { macIn, requireMac } from "./devices/mac_addresses.ts";
 import { localChildren, metadataEntry, putMetadata } from "./metadata.ts";
 import { diskElements, sourcePath } from "./parse_devices.ts";
-import type { XmlNode } from "./xml/document.ts";
-import { attribute, child, children, element, trimmedText, type XmlElement } from "./xml/element.ts";
+import { XmlDocument, type XmlNode } from "./xml/document.ts";
+import {
+  attribute,
+  child,
+  children,
+  element,
+  printXml,
+  trimmedText,
+  type XmlElement,
+} from "./xml/element.ts";
 import { foreignBases } from "./devices/layers.ts";
 
 const NAMESPACE = "virtxd-identities";
@@ -51,7 +59,7 @@ export function readIdentities(domain: XmlElement): Identities {
   const entries = new Set(record ? localChildren(record, "device") : []);
   const nodes = devicesOf(domain);
   const found = new Map<XmlElement, Identity>();
-  for (const fits of entries.size === 0 ? [] : [isAsRecorded, wasMoved, wasOverlaid]) {
+  for (const fits of entries.size === 0 ? [] : [isAsRecorded, wasSwitched, wasMoved, wasOverlaid]) {
     for (const node of nodes.filter((node) => !found.has(node))) {
       const entry = [...entries].find((one) => fits(one, node));
       const [id = "", label = ""] = [attribute(entry, "id"), attribute(entry, "label")];
@@ -70,7 +78,7 @@ export function readIdentities(domain: XmlElement): Identities {
   const vm = trimmedText(child(domain, "uuid"));
   const ids = new Set([...found.values()].map(({ id }) => id));
   for (const node of nodes.filter((node) => !found.has(node))) {
-    let id = foundDiskId(vm, epoch, firstKeyOf(node), parseDiskAlias(aliasOf(node)).man);
+    let id = foundDiskId(vm, epoch, keyOf(node), parseDiskAlias(aliasOf(node)).man);
     while (ids.has(id)) id = foundId(id); // other tools can attach a file twice
     ids.add(id);
     found.set(node, { id });
@@ -98,12 +106,58 @@ export function writeIdentities(domain: XmlNode, wanted: Identities, before: Ide
   const entries = nodes.flatMap((node, position) => {
     const { id = addedId(epoch, String(position)), label, origin, keep, skip_backup } = wanted.get(node) ??
       {};
-    if (node.name === "disk") return [diskEntry(node, { id, label, origin, keep, skip_backup })];
+    if (node.name === "disk") {
+      const files = filesOf(record?.children.find((entry) => attribute(entry, "id") === id));
+      return [diskEntry(node, { id, label, origin, keep, skip_backup }, files)];
+    }
     if (label !== undefined) requireMac(domain, node);
     // Its ID follows from the address that libvirt chooses.
     return macIn(node) === "" ? [] : [element("device", { id, label, key: digest(keyOf(node)) })];
   });
   putMetadata(domain, NAMESPACE, element("data-identities", { xmlns: NAMESPACE, epoch }, entries));
+}
+
+/** A disk to which another tool has given another file. */
+export interface SwitchedDisk {
+  readonly path: string;
+  /** The files that it has had, the latest first. */
+  readonly earlier: readonly string[];
+}
+
+/**
+ * The record by which such a disk keeps its identity, also once it is back at an earlier file. Unlike
+ * {@link writeIdentities}, this changes no device, so it can be stored while that tool is at work.
+ * @returns the disk's ID, and the change for virDomainSetMetadata
+ */
+export function switchedRecord(
+  xml: string,
+  { path, earlier }: SwitchedDisk,
+): {
+  readonly id: string;
+  readonly change: { uri: string; key: string; xml: string; live: false };
+} {
+  const { root } = XmlDocument.parse(xml, "domain");
+  const record = metadataEntry(root, NAMESPACE);
+  const entries = record ? localChildren(record, "device") : [];
+  const node = devicesOf<XmlNode>(root).find((one) => one.name === "disk" && keyOf(one) === path);
+  const idNow = (): string => (node && readIdentities(root).get(node)?.id) ?? "";
+  const entryOf = (id: string): XmlElement | undefined => entries.find((one) => attribute(one, "id") === id);
+  const first = earlier.at(-1) ?? path;
+  // It is the disk that it would be with an earlier file: a recorded one, or else the first.
+  for (const file of earlier) {
+    if (node === undefined || entryOf(idNow()) !== undefined) break;
+    node.remove(node.child("backingStore"));
+    node.put(node.child("source"), element("source", { file }));
+  }
+  const id = idNow();
+  const files = [path, ...earlier].map((file) => digest(file)).join(" ");
+  const attributesOf = (entry?: XmlElement): Record<string, string> =>
+    Object.fromEntries(entry?.attributes ?? []);
+  const switched = element("device", { id, key: digest(first), ...attributesOf(entryOf(id)), files });
+  const others = entries.filter((entry) => entry !== entryOf(id))
+    .map((entry) => element("device", attributesOf(entry)));
+  const fresh = element("data-identities", { epoch: attribute(record, "epoch") }, others, switched);
+  return { id, change: { uri: NAMESPACE, key: NAMESPACE, xml: printXml(fresh), live: false } };
 }
 
 /** The identities that a definition asks for. `disks` are the elements of its disks, in its order. */
@@ -121,8 +175,16 @@ export function identitiesIn(def: Vmdef, domain: XmlElement, disks: readonly Xml
   ]);
 }
 
-/** The disks of other tools get no mark, because virtxd changes in them only what it is asked to. */
-function diskEntry(node: XmlNode, { skip_backup, ...identity }: Identity): XmlElement {
+/**
+ * The disks of other tools get no mark, because virtxd changes in them only what it is asked to.
+ * @param files those of its former entry. They count until virtxd itself gives the disk another file
+ */
+function diskEntry(
+  node: XmlNode,
+  { skip_backup, ...identity }: Identity,
+  files: readonly string[],
+): XmlElement {
+  const key = digest(keyOf(node));
   const driver = node.child("driver");
   if (isOwnAlias(aliasOf(node)) && !isDrive(node) && attribute(driver, MARK) === undefined) {
     driver?.set(MARK, "off");
@@ -134,7 +196,8 @@ function diskEntry(node: XmlNode, { skip_backup, ...identity }: Identity): XmlEl
     ...identity,
     keep: identity.keep ? "yes" : undefined,
     [SKIP_BACKUP_ID]: skip_backup ? "yes" : undefined,
-    key: digest(keyOf(node)),
+    key,
+    files: files.includes(key) && [...new Set(files)].filter((file) => file !== key).join(" ") || undefined,
     ...place,
   });
 }
@@ -155,6 +218,13 @@ function isAsRecorded(entry: XmlElement, node: XmlElement): boolean {
   return attribute(entry, "key") === digest(keyOf(node)) && (!isMarkExpected || isInItsPlace(entry, node));
 }
 
+/** Another tool has given the disk another file, and virtxd has noticed that. */
+function wasSwitched(entry: XmlElement, node: XmlElement): boolean {
+  const isMarkExpected = attribute(entry, "letter") !== undefined;
+  return attribute(entry, "files") !== undefined && filesOf(entry).includes(digest(keyOf(node))) &&
+    (!isMarkExpected || isInItsPlace(entry, node));
+}
+
 /** An earlier version has moved or restored the disk. */
 function wasMoved(entry: XmlElement, node: XmlElement): boolean {
   return isInItsPlace(entry, node) && attribute(entry, "stem") === digest(stemOf(keyOf(node)));
@@ -162,13 +232,12 @@ function wasMoved(entry: XmlElement, node: XmlElement): boolean {
 
 /** Another tool has put an overlay on the disk. */
 function wasOverlaid(entry: XmlElement, node: XmlElement): boolean {
-  return foreignBases(node).some((base) => attribute(entry, "key") === digest(base));
+  return foreignBases(node).some((base) => filesOf(entry).includes(digest(base)));
 }
 
-/** Its key before any external snapshot, which keeps the stem. A base that several VMs share has another. */
-function firstKeyOf(node: XmlElement): string {
-  const key = keyOf(node);
-  return isDrive(node) ? key : foreignBases(node).findLast((base) => stemOf(base) === stemOf(key)) ?? key;
+/** The digests of all files that an entry knows its disk by. See {@link switchedRecord}. */
+function filesOf(entry: XmlElement | undefined): readonly string[] {
+  return `${attribute(entry, "key") ?? ""} ${attribute(entry, "files") ?? ""}`.split(" ").filter(Boolean);
 }
 
 /** Another bus changes the alias, and another order the letter. */

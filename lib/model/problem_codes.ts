@@ -144,6 +144,11 @@ export const PROBLEM_CODES = {
     msg`Run [virtx vm kill], then [virtx vm start]; acknowledged writes are safe`,
   ],
   disk_missing: ["critical", "Disk is missing", msg`Mount the pool on the host, or restore the disk`],
+  disk_overlaid: [
+    "warning",
+    "Disk has an external snapshot",
+    msg`Merge the overlay on the VM's host, with virsh snapshot-delete or virsh blockcommit`,
+  ],
   disk_shared: ["critical", "Several VMs have the same disk", msg`Remove the disk from all VMs but one`],
   disk_unfenced: [
     "warning",

@@ -9,9 +9,9 @@ export function libvirtSnapshotAdvice(vm: string, names: readonly string[]): str
     `On the VM's host, use one with virsh snapshot-revert ${vm} NAME, or remove it with virsh snapshot-delete`;
 }
 
-/** How a disk becomes one file again after an external snapshot. */
+/** How a disk becomes one file again. Without --shallow, virsh would write into a linked clone's image. */
 export const MERGE_OVERLAY =
-  "merge it first, with virsh snapshot-delete or virsh blockcommit --active --pivot";
+  "merge it first, with virsh snapshot-delete or virsh blockcommit --active --shallow --pivot";
 
 /** Follows the refusal of a file's extension. virsh gives an overlay the name of its snapshot as that. */
 export const IF_OVERLAY = `if it is the overlay of an external snapshot, ${MERGE_OVERLAY}`;
