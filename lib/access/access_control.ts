@@ -13,13 +13,14 @@ import type { CurrentCredentials } from "../pki/current_credentials.ts";
 import { awaitedLater } from "../std/background.ts";
 import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import type { TokenUpdateOptions } from "../wire/token_update.ts";
 import { currentUser } from "./current_user.ts";
 import { countsSnapshots, withSnapshotQuotas } from "./disk_quotas.ts";
+import { withNewGrant, withUpdatedGrant } from "./grants.ts";
 import { endMadeCredentials, makersFor } from "./made_credentials.ts";
 import { People } from "./oidc/people.ts";
 import { SharedList, type SharedListOptions } from "./shared_list.ts";
 import type { AccountState, Proof, StoredTeam, StoredToken } from "./signed_list.ts";
-import { withTeamScope } from "./team_members.ts";
 import { idOfToken, matches, newToken, newTokenId, toUser } from "./token.ts";
 
 const TOKENS_MAX = 1_000;
@@ -39,7 +40,7 @@ export interface TokenRequest {
   readonly expires: number;
   /** Who makes it. */
   readonly by: string;
-  /** The VMs that its user may change. Undefined if there is no limit. */
+  /** The VMs that its user may change, as requested: see grants.ts. Undefined if there is no limit. */
   readonly scope?: VmScope | undefined;
   /** The team whose scope it gets instead. */
   readonly team?: string | undefined;
@@ -262,7 +263,8 @@ export class AccessControl implements AsyncDisposable {
     mode: Mode | undefined,
   ): Promise<StoredToken> {
     const grant = { role, ...(scope && { scope }), ...(team && { team }), ...(visit && { visit }) };
-    let token: StoredToken = { id, name, created: this.#clock(), expires, by, ...proof, ...grant };
+    const requested: StoredToken = { id, name, created: this.#clock(), expires, by, ...proof, ...grant };
+    let token = requested;
     const isRival = (other: StoredToken) =>
       other.name === name || (proof.certificate !== undefined && other.certificate === proof.certificate);
     await this.#list.change(`Cannot create ${proof.account ? "user" : "token"} "${name}"`, (list) => {
@@ -278,7 +280,7 @@ export class AccessControl implements AsyncDisposable {
         throw new VirtxError("token_exists", `there is a user "${lookalike.name}", and logins ignore case`);
       }
       const makers = makersFor(list, by);
-      token = withTeamScope(list, { ...token, ...makers && { makers } });
+      token = withNewGrant(list, { ...requested, ...makers && { makers } });
       guardedEdit(mode, TOKENS.name, undefined, () => token);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
       return withSnapshotQuotas(list, { ...list, tokens: [...others, token] });
@@ -293,7 +295,7 @@ export class AccessControl implements AsyncDisposable {
    */
   async updateToken(
     given: string,
-    edit: (token: StoredToken) => Pick<TokenRequest, "role" | "expires" | "scope" | "team">,
+    changes: TokenUpdateOptions,
     mode?: Mode,
   ): Promise<StoredToken> {
     const ref = idOfToken(given) ?? given;
@@ -309,7 +311,7 @@ export class AccessControl implements AsyncDisposable {
         mode,
         TOKENS.name,
         token,
-        () => withTeamScope(list, { ...token, ...edit(token) }),
+        () => withUpdatedGrant(list, token, changes, this.#clock()),
       );
       return withSnapshotQuotas(list, {
         ...list,
@@ -355,7 +357,7 @@ export class AccessControl implements AsyncDisposable {
   }
 
   /**
-   * Changes how people log in by OpenID Connect.
+   * Changes how people log in by OpenID Connect. A group counts as requested, unless it is a stored object.
    * @throws VirtxError see SharedList.change
    */
   async changeOidc(
@@ -366,7 +368,9 @@ export class AccessControl implements AsyncDisposable {
       const edit = (): OidcSettings | undefined => {
         const settings = typeof next === "function" ? next(list.oidc) : next;
         if (settings?.groups === undefined) return settings;
-        return { ...settings, groups: settings.groups.map((group) => withTeamScope(list, group)) };
+        const stored = new Set(list.oidc?.groups);
+        const groups = settings.groups.map((group) => stored.has(group) ? group : withNewGrant(list, group));
+        return { ...settings, groups };
       };
       return withSnapshotQuotas(list, {
         ...list,

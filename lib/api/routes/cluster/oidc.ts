@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { respondJson } from "../../../http/respond.ts";
-import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { OIDC_SETTINGS } from "../../../model/access/kinds.ts";
 import type { OidcGroupOptions, OidcOptions } from "../../../model/api.gen.ts";
 import { DRY_RUN, type Mode, type SetMode } from "../../../model/dry_run.ts";
@@ -54,10 +53,7 @@ export function addOidcOperations(
   };
   const set = async ({ client_secret: value, ...options }: OidcOptions, by: string, mode: Mode = {}) => {
     await o.grants.requireGrantable(...options.groups?.map(({ scope }) => scope) ?? []);
-    const groups = options.groups?.map((group) =>
-      group.team ? group : { ...group, scope: storedScope(group.scope, group.role) }
-    );
-    const next = { ...options, ...groups && { groups }, ...await locate(options) };
+    const next = { ...options, ...await locate(options) };
     if (value) {
       await setSettings(next, { ...mode, ...DRY_RUN });
       // First, so that the new client never lacks it.
@@ -203,7 +199,7 @@ export function addOidcOperations(
     kind: OIDC_SETTINGS,
   }, async ({ name, body }, mode) => {
     await o.grants.requireGrantable(body.scope);
-    await setGroup(name, { ...body, scope: body.scope && storedScope(body.scope, body.role) }, mode);
+    await setGroup(name, body, mode);
   });
 
   addObjectChange(endpoints, {

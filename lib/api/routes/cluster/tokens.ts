@@ -1,15 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { type AccessControl, isTokenCalled, type TokenRequest } from "../../../access/access_control.ts";
+import { type AccessControl, isTokenCalled } from "../../../access/access_control.ts";
 import type { StoredToken } from "../../../access/signed_list.ts";
 import { idOfToken } from "../../../access/token.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { TOKENS } from "../../../model/access/kinds.ts";
-import { latestExpiryOf, LIFE_MAX_DAYS } from "../../../model/access/token_expiry.ts";
-import { storedScope } from "../../../model/access/scope_defaults.ts";
-import { mergedScope } from "../../../model/access/vm_scope.ts";
+import { LIFE_MAX_DAYS } from "../../../model/access/token_expiry.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { errorMessage, isInvalid, VirtxError } from "../../../model/error.ts";
-import { msg } from "../../../model/message.ts";
 import { nameOf } from "../../../model/access/principal.ts";
 import { type ClientCertificate, readClientCertificate } from "../../../pki/client_certificate.ts";
 import { type Clock, dayOf } from "../../../std/clock.ts";
@@ -89,7 +86,7 @@ export function addTokenOperations(
     const access = required(`create token "${body.name}"`);
     requireFuture(body.expires, o.clock());
     await o.grants.requireGrantable(body.scope);
-    const request = { ...body, scope: body.scope && storedScope(body.scope, body.role), by };
+    const request = { ...body, by };
     if (body.certificate !== undefined) {
       const certificate = certificateIn(body.certificate, o.clock());
       return toJson(await access.registerCertificate(request, certificate, mode));
@@ -153,7 +150,7 @@ export function addTokenOperations(
   const update = async (name: string, body: TokenUpdateOptions, mode?: Mode): Promise<StoredToken> => {
     const access = required("update a token");
     await o.grants.requireGrantable(body.scope);
-    return await access.updateToken(name, (token) => updatedGrant(token, body, o.clock()), mode);
+    return await access.updateToken(name, body, mode);
   };
 
   addObjectChange(endpoints, {
@@ -215,40 +212,6 @@ export function addTokenOperations(
     const { scope, team } = principal?.kind === "user" ? principal : {};
     return respondJson(200, principal && { name: nameOf(principal), role: roleOf(principal), scope, team });
   });
-}
-
-/** Applies an update, and checks the result as if it were a new token. @throws VirtxError invalid */
-export function updatedGrant(
-  token: StoredToken,
-  { role = token.role, expires, scope: parts, reset_scope, team: joined }: TokenUpdateOptions,
-  now: number,
-): Pick<TokenRequest, "role" | "expires" | "scope" | "team"> {
-  const latest = latestExpiryOf(token);
-  if (expires !== undefined && (expires <= now || expires > latest)) {
-    throw new VirtxError("invalid", `its expiry must be between now and ${dayOf(latest)}`);
-  }
-  const team = joined ?? (reset_scope ? undefined : token.team);
-  if (team !== undefined && parts && joined === undefined) {
-    throw new VirtxError(
-      "invalid",
-      msg`it has the scope of its team; change the team, or reset the scope to leave it`,
-    );
-  }
-  const kept = reset_scope || team !== undefined ? undefined : token.scope;
-  const grant = {
-    role,
-    expires: expires ?? token.expires,
-    scope: kept && role === "operator" && token.role === "viewer"
-      // A viewer's scope says nothing of grants.
-      ? storedScope(mergedScope(kept, parts ?? {}), role)
-      : parts
-      ? storedScope(parts, role, kept)
-      : kept,
-    team,
-  };
-  const [issue] = TokenCreateOptionsSchema.safeParse({ name: token.name, ...grant }).error?.issues ?? [];
-  if (issue) throw new VirtxError("invalid", `its ${issue.path.join(" ")} ${issue.message}`);
-  return grant;
 }
 
 /** @throws VirtxError invalid */

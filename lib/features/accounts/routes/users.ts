@@ -1,12 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { addObjectChange, ETAG, tagged } from "../../../api/pipeline/object_change.ts";
 import type { RouteContext } from "../../../api/route_context.ts";
-import { updatedGrant } from "../../../api/routes/cluster/tokens.ts";
 import { respondEmpty, respondJson } from "../../../http/respond.ts";
 import type { Mode } from "../../../model/dry_run.ts";
 import { byName } from "../../../std/by_name.ts";
 import { LOGIN_POLICY, settingsOf, USERS } from "../model/kinds.ts";
-import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { credentialsText } from "../../../model/access/credentials_text.ts";
 import {
   InvitedUserSchema,
@@ -24,7 +22,7 @@ import { type AccountService, CHANGE_FAILURES } from "./service.ts";
 
 /** Operations with which administrators manage accounts. */
 export function addUserOperations(api: RouteContext, service: AccountService): void {
-  const { endpoints, signer, catchUp, grants, origin, clock } = api;
+  const { endpoints, signer, catchUp, grants, origin } = api;
   const users = async (): Promise<Users> => (await service.accounts()).users;
   const change = { tag: "Tokens", at: signer, catchUp, kind: USERS } as const;
   const ofUser = { ...change, path: "/users/{name}", failures: [...CHANGE_FAILURES, "not_found"] } as const;
@@ -50,10 +48,7 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
   }, async ({ body }, mode, by) => {
     const all = await users();
     await grants.requireGrantable(body.scope);
-    return await invitation(
-      201,
-      await all.invite({ ...body, scope: body.scope && storedScope(body.scope, body.role), by }, mode),
-    );
+    return await invitation(201, await all.invite({ ...body, by }, mode));
   });
 
   endpoints.add({
@@ -109,12 +104,7 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
   }, async ({ name, body }, mode) => {
     const all = await users();
     await grants.requireGrantable(body.scope);
-    const { disabled, ...grant } = body;
-    return await all.update(
-      name,
-      (account) => ({ ...updatedGrant(account, grant, clock()), disabled }),
-      mode,
-    );
+    return await all.update(name, body, mode);
   });
 
   addObjectChange(endpoints, {
@@ -125,7 +115,7 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     summary: "Keep the person of an account from logging in",
     description: "Within 5 s, its sessions and consoles end at all hosts. It keeps its settings and factors.",
     target: ({ name }) => name,
-  }, async ({ name }, mode) => await (await users()).update(name, () => ({ disabled: true }), mode));
+  }, async ({ name }, mode) => await (await users()).update(name, { disabled: true }, mode));
 
   addObjectChange(endpoints, {
     ...ofUser,
@@ -134,7 +124,7 @@ export function addUserOperations(api: RouteContext, service: AccountService): v
     path: "/users/{name}/enable",
     summary: "Let the person of a disabled account log in again",
     target: ({ name }) => name,
-  }, async ({ name }, mode) => await (await users()).update(name, () => ({ disabled: false }), mode));
+  }, async ({ name }, mode) => await (await users()).update(name, { disabled: false }, mode));
 
   const endSessions = async (name: string | undefined, mode: Mode): Promise<Response> => {
     await (await users()).endSessions(name, mode);

@@ -2,6 +2,7 @@
 /** What administrators do with accounts. The changes need a CA holder, and throw as SharedList.change. */
 import type { AccessControl, TokenRequest } from "../../../access/access_control.ts";
 import { withSnapshotQuotas } from "../../../access/disk_quotas.ts";
+import { withUpdatedGrant } from "../../../access/grants.ts";
 import {
   credentialsMadeBy,
   endMadeCredentials,
@@ -10,7 +11,6 @@ import {
   makersFor,
 } from "../../../access/made_credentials.ts";
 import type { AccountState } from "../../../access/signed_list.ts";
-import { withTeamScope } from "../../../access/team_members.ts";
 import { newToken } from "../../../access/token.ts";
 import type { LoginPolicyOptions, UserAccount, UserCredentials } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode } from "../../../model/dry_run.ts";
@@ -18,6 +18,7 @@ import { VirtxError } from "../../../model/error.ts";
 import { allWarnings, type MessageLike, msg } from "../../../model/message.ts";
 import type { SecretWriter } from "../../../secrets/secret_writer.ts";
 import type { Clock } from "../../../std/clock.ts";
+import type { TokenUpdateOptions } from "../../../wire/token_update.ts";
 import { settingsOf, USERS } from "../model/kinds.ts";
 import {
   type Account,
@@ -126,14 +127,17 @@ export class Users {
   /** Disabling an account ends its sessions. Returns a warning, if there is one. */
   async update(
     name: string,
-    edit: (account: Account) => Partial<Pick<TokenRequest, "role" | "scope" | "team">> & Status,
+    { disabled, ...changes }: Omit<TokenUpdateOptions, "expires"> & Status,
     mode: Mode,
   ): Promise<MessageLike | undefined> {
     let warning: MessageLike | undefined;
     await this.#o.access.list.change(`Cannot update user "${name}"`, (list) => {
       const account = accountCalled(list, name);
-      const { role, scope, team, disabled } = { ...account, ...edit(account) };
-      const updated = withStatus(withTeamScope(list, { ...account, role, scope, team }), disabled);
+      // No check of its rights may keep an account from being disabled.
+      const granted = Object.keys(changes).length === 0
+        ? account
+        : withUpdatedGrant(list, account, changes, this.#o.clock());
+      const updated = withStatus(granted, disabled);
       guardedEdit(mode, USERS.name, settingsOf(account), () => settingsOf(updated));
       const next = withSnapshotQuotas(list, withAccount(list, updated));
       const isSuspended = disabled && !account.account.disabled;

@@ -284,7 +284,7 @@ Deno.test("a token for other VMs is good for no operation that changes one", asy
     role: "operator",
     expires: Date.now() + 3_600_000,
     by: "local",
-    scope: { name: "other*" },
+    scope: { name: "other*", private: false },
   });
   const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };
   const { paths } = await (await call("GET", "/openapi.json")).json();

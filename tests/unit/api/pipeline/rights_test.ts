@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { TokenRequest } from "../../../../lib/access/access_control.ts";
+import { explicitScope } from "../../../../lib/model/access/scope_defaults.ts";
 import type { RequestsOfConnection } from "../../../../lib/api/pipeline/exchange.ts";
 import { creatorFor } from "../../../../lib/model/access/visitor.ts";
 import { ApiCluster, type ApiHost } from "../../../support/api_cluster.ts";
@@ -11,6 +12,11 @@ import { AccessHosts } from "../../access/support/access_hosts.ts";
 const BLUE = { name: "team", value: "blue" };
 const GREEN = { name: "team", value: "green" };
 
+/** What these scopes do not list is unrestricted. */
+function asRequested(grant: Partial<TokenRequest>): Partial<TokenRequest> {
+  return { ...grant, scope: grant.scope && explicitScope(grant.scope, "operator") };
+}
+
 /** `owner` has a VM of team blue and changes the list. `stale` only reads that on request. */
 async function twoHosts(grant: Partial<TokenRequest>) {
   await using held = new AsyncDisposableStack();
@@ -18,7 +24,7 @@ async function twoHosts(grant: Partial<TokenRequest>) {
   const { access } = held.use(await lists.open({ isSigner: true }));
   const { access: staleAccess } = held.use(await lists.open({ name: "virt2", readMs: 3_600_000 }));
   const request = { name: "ann", role: "operator", expires: Date.now() + 600_000, by: "local" } as const;
-  const { text } = await access.createToken({ ...request, ...grant });
+  const { text } = await access.createToken({ ...request, ...asRequested(grant) });
   await staleAccess.refresh();
   const cluster = held.use(
     await ApiCluster.start(2, (at) => ({ access: at ? staleAccess : access }), { secured: true }),
@@ -50,7 +56,7 @@ async function twoHosts(grant: Partial<TokenRequest>) {
     vm,
     conditions,
     send,
-    change: (parts: Partial<TokenRequest>) => access.updateToken("ann", (token) => ({ ...token, ...parts })),
+    change: (parts: Partial<TokenRequest>) => access.updateToken("ann", { ...asRequested(parts), reset_scope: true }),
     startByStaleHost: async () => (await send(stale, `POST /vms/${vm}/runstate/boot?dry_run=true`)).status,
     [Symbol.asyncDispose]: () => moved.disposeAsync(),
   };

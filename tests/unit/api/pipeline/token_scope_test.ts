@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { sign } from "node:crypto";
 import { readSignedList } from "../../../../lib/access/signed_list.ts";
+import { explicitScope } from "../../../../lib/model/access/scope_defaults.ts";
 import { VisibleEvents } from "../../../../lib/api/events/feed_event.ts";
 import { Inventory } from "../../../../lib/cluster/inventory/inventory.ts";
 import { DiskManagement, DiskProvisioning, Runstate } from "../../../../lib/model/enums.ts";
@@ -146,7 +147,7 @@ async function withTokenForHost(scope: VmScope = {}) {
     role: "operator",
     expires: Date.now() + HOUR_MS,
     by: "local",
-    scope: { hosts: [a.uuid], ...scope },
+    scope: explicitScope({ hosts: [a.uuid], ...scope }, "operator"),
   });
   const ask = async (host: ApiHost, method: string, path: string, body?: unknown) => {
     const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };
@@ -358,7 +359,7 @@ Deno.test("a version that does not know all limits of a token refuses it", async
   const { access, credentials } = signer;
   const token = { role: "operator", expires: Date.now() + HOUR_MS, by: "local" } as const;
   const scope = { hosts: [numberedUuid(1000)], limits: { vms: 1 } };
-  const { text } = await access.createToken({ ...token, name: "confined", scope });
+  const { text } = await access.createToken({ ...token, name: "confined", scope: explicitScope(scope, "operator") });
   assert.deepEqual(access.userOf(text)?.scope, scope);
   const stored = await Deno.readTextFile(hosts.path("latest"));
   const list = JSON.parse(JSON.parse(stored).list);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { readSignedList } from "../../../../lib/access/signed_list.ts";
+import { explicitScope } from "../../../../lib/model/access/scope_defaults.ts";
 import { PrivacyGuard } from "../../../../lib/api/pipeline/privacy_guard.ts";
 import { PRIVACY_RULES } from "../../../../lib/api/privacy/routes.ts";
 import { TeamView } from "../../../../lib/api/privacy/team_view.ts";
@@ -119,7 +120,7 @@ Deno.test("what another host answers is filtered too", async () => {
     role: "operator",
     expires,
     by: "local",
-    scope: SCOPE,
+    scope: explicitScope(SCOPE, "operator"),
   });
   const ask = async (path: string) => {
     const request = new Request(`http://virt1${path}`, { headers: { authorization: `Bearer ${text}` } });
@@ -148,7 +149,7 @@ Deno.test("private tokens and groups are stored where 0.3 rejects them, and only
     role: "operator",
     expires,
     by: "local",
-    scope: SCOPE,
+    scope: explicitScope(SCOPE, "operator"),
   });
   const groups = [
     { name: "blue", role: "operator", scope: SCOPE },
@@ -162,7 +163,7 @@ Deno.test("private tokens and groups are stored where 0.3 rejects them, and only
     client: "virtx",
     claim: "groups",
     roles,
-    groups,
+    groups: groups.map((group) => ({ ...group, scope: explicitScope(group.scope, group.role) })),
   });
   const open = { name: "red*", limits: { vms: 1 } };
   await access.createToken({
@@ -170,7 +171,7 @@ Deno.test("private tokens and groups are stored where 0.3 rejects them, and only
     role: "operator",
     expires,
     by: "local",
-    scope: { ...open, private: false },
+    scope: explicitScope(open, "operator"),
   });
   const stored = await Deno.readTextFile(hosts.path("latest"));
   const list = JSON.parse(JSON.parse(stored).list);

@@ -10,9 +10,9 @@ Deno.test("a disabled account has no session, login or invitation until it is en
   await using site = await accountHosts();
   const { virt1: { users }, virt2 } = site;
   const ada = await site.enrol("ada");
-  const setDisabled = (disabled: boolean) => users.update("ada", () => ({ disabled }), {});
+  const setDisabled = (disabled: boolean) => users.update("ada", { disabled }, {});
   await setDisabled(true);
-  await users.update("ada", () => ({ role: "viewer" }), {});
+  await users.update("ada", { role: "viewer" }, {});
   await users.endSessions("ada", {});
   assert.equal((await users.describe(users.get("ada"))).state, "disabled");
   assert.equal(await virt2.userOf(ada.token), undefined);
@@ -110,15 +110,15 @@ Deno.test("the last administrator who can log in is warned of a demotion, a susp
   const dryRun = { isDryRun: true };
   const warnings = async () =>
     [
-      await users.update("ada", () => ({ role: "operator" }), dryRun),
-      await users.update("ada", () => ({ disabled: true }), dryRun),
+      await users.update("ada", { role: "operator" }, dryRun),
+      await users.update("ada", { disabled: true }, dryRun),
       (await users.delete("ada", dryRun)).warning,
-      await users.update("ada", () => ({ role: "admin" }), dryRun),
+      await users.update("ada", { role: "admin" }, dryRun),
     ].map((warning) => /"ada" is the last administrator/.test(String(warning)));
   assert.deepEqual(await warnings(), [true, true, true, false]);
   await site.accept(bob.code);
   assert.deepEqual(await warnings(), [false, false, false, false]);
-  await users.update("bob", () => ({ disabled: true }), {});
+  await users.update("bob", { disabled: true }, {});
   assert.deepEqual(await warnings(), [true, true, true, false]);
 });
 

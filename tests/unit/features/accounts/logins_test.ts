@@ -207,7 +207,7 @@ Deno.test("accounts and tokens share their names, but not their commands", async
   await assert.rejects(users.delete("ci", {}), { code: "no_such_user" });
   await users.reset("ada", { by: "local" }, { isDryRun: true });
   await users.delete("ada", { isDryRun: true });
-  await users.update("ada", () => ({ role: "operator", scope: { name: "web*", limits: { disk: 1 } } }), {});
+  await users.update("ada", { role: "operator", scope: { name: "web*", limits: { disk: 1 } } }, {});
   const user = await site.virt2.userOf(ada.token);
   assert.ok(user);
   assert.equal(user.scope?.name, "web*");

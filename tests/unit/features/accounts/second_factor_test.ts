@@ -66,7 +66,7 @@ Deno.test("an account with 100 wrong codes opens only with a recovery code or a 
 
   await guessCodes(site, ada.account.id, 100);
   assert.match(String(await problemsAt(virt2)), /100 wrong codes .* only a recovery code or a reset/);
-  for (const disabled of [true, false]) await virt1.users.update("ada", () => ({ disabled }), {});
+  for (const disabled of [true, false]) await virt1.users.update("ada", { disabled }, {});
   site.time.now += 86_400_000;
   await assert.rejects(logIn(ada.next()), WRONG);
   await logIn(ada.recovery(0));
