@@ -167,7 +167,7 @@ const Oidc = z.object({
 
 /** Stricter rules for logins. They are off by default, since each would break some program. */
 const LoginRules = z.looseObject({
-  /** Credentials and the rules for logins can only be changed right after a login to an account. */
+  /** Not only browsers need a recent login to grant access, and only one to an account counts. */
   reauthentication: z.boolean().optional(),
   /** A TOTP code only works in its own 30 s, and a recovery code only if it is known to be unused. */
   strictCodes: z.boolean().optional(),

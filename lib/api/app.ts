@@ -237,7 +237,7 @@ export function createApp(o: ApiOptions): Api {
     rights: new Rights(
       authentication,
       { hostUuid, inventory },
-      o.access && new Reauthentication(o.access, clock),
+      o.access && new Reauthentication(o.access, sessions, clock),
     ),
     auditing: o.audit?.auditing,
     effectsOf: o.effectsOf,

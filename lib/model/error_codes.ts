@@ -34,6 +34,7 @@ interface CodeMeaning {
  */
 export const SPECIFIC_CODES = {
   role_required: { kind: "denied", meaning: "The operation needs a higher role" },
+  login_too_old: { kind: "denied", meaning: "In a browser, granting access needs a recent login" },
   limit_exceeded: { kind: "denied", meaning: "The VMs of the token would have more than it allows" },
   no_such_vm: { kind: "not_found", meaning: "No VM has this UUID or name" },
   no_such_host: { kind: "not_found", meaning: "No host has this UUID or name" },

@@ -3,6 +3,7 @@ import type { ComponentChildren, FunctionComponent } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { messageOf, request } from "./live/api.ts";
 import { go, place } from "./live/location.ts";
+import { isLoginTab } from "./live/login_tab.ts";
 import { useObserved } from "./live/observable.ts";
 import { cluster, clusterChange, reconnect } from "./live/store.ts";
 import { Empty, Heading, Note, type Parent } from "./parts/basics.tsx";
@@ -69,11 +70,12 @@ export function App({ features }: WithFeatures) {
   useObserved(clusterChange);
   const [section = "", uuid = "", tab = ""] = useObserved(place).pathname.split("/").slice(2);
   const { state } = cluster.link;
+  const signsInAgain = useObserved(isLoginTab);
   useProblemPolling(section + uuid);
   useLayoutEffect(() => void (state === "signed-out" && closeDialog()), [state]);
   if (state === "connecting") return null;
   const isConsole = section === "vms" && (tab === "screen" || tab === "serial");
-  const isSigningIn = features.some(({ isSignInLink }) => isSignInLink?.(place.value.hash));
+  const isSigningIn = signsInAgain || features.some(({ isSignInLink }) => isSignInLink?.(place.value.hash));
   const loadAdvice = async () => (await others()).adviceView(await loadSiteMap(features));
   return (
     <div class={state}>

@@ -2,6 +2,7 @@
 import { render } from "preact";
 import { App } from "./app.tsx";
 import { followLinks } from "./live/location.ts";
+import { followLogins } from "./live/login_tab.ts";
 import { connect } from "./live/store.ts";
 import { TEAMS_WEB } from "../features/teams/web/index.ts";
 import { ACCOUNTS_WEB } from "../features/accounts/web/index.ts";
@@ -43,4 +44,5 @@ const FEATURES: readonly WebFeature[] = [
 
 connect();
 followLinks();
+followLogins();
 render(<App features={FEATURES} />, document.body);

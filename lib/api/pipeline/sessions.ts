@@ -76,6 +76,13 @@ export class Sessions {
     return credential && this.admits(credential) ? credential.token : undefined;
   }
 
+  /** When the browser of a request has signed in. Undefined if the request does not come by a session. */
+  beganAt(request: Request): number | undefined {
+    const key = sessionKeyOf(request);
+    // The session may have ended while the body arrived.
+    return key === undefined ? undefined : this.#sessions.get(key)?.began ?? 0;
+  }
+
   /**
    * Looks at a session without using it. Undefined if it has ended. Its token is unknown until the browser
    * has sent a request to this process.

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ask, request } from "./api.ts";
 import { place } from "./location.ts";
+import { announceLogin } from "./login_tab.ts";
 import { reconnect } from "./store.ts";
 
 const ATTEMPT = "login";
@@ -12,6 +13,7 @@ async function enter(begun: Promise<unknown>): Promise<void> {
     throw new Error("The browser has not kept the session. It needs https, and cookies.");
   });
   reconnect();
+  announceLogin();
 }
 
 export function enterWithToken(token: string): Promise<void> {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { ComponentChildren, JSX } from "preact";
-import { useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import type { Effect } from "../../model/effect.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { inBackground } from "../../std/background.ts";
@@ -20,7 +20,9 @@ import { Check, Field, Form } from "./forms.tsx";
 import { closeDialog, dialog, showDialog, tell } from "./overlays.tsx";
 import { capitalised, progressText } from "./states.tsx";
 import { advised } from "./advice.tsx";
-import { isLasting } from "../live/refusals.ts";
+import { LOGIN_TAB_PATH, loginsElsewhere } from "../live/login_tab.ts";
+import { useObserved } from "../live/observable.ts";
+import { isLasting, needsNewLogin } from "../live/refusals.ts";
 import { hasCode, type SuggestedFlag } from "../../model/message_codes.ts";
 import { recalled } from "../live/recalled.ts";
 import { fieldWords, furtherIssues, withFieldWords } from "./issue_texts.ts";
@@ -96,6 +98,8 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
   const [failure, setFailure] = useState<unknown>();
   const [progress, setProgress] = useState<Operation | string>();
   const isBusy = progress !== undefined;
+  const logins = useObserved(loginsElsewhere);
+  useLayoutEffect(() => void (needsNewLogin(failure) && setFailure(undefined)), [logins]);
 
   const raw = { ...props.initial, ...entered } as V;
   const fields = (props.fields?.(raw) ?? []).filter((field) => !!field);
@@ -116,7 +120,7 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
   const dryRun = useAnswer<
     Partial<Preview<Result>> & { refusal?: unknown; effects?: readonly Effect[] } | undefined
   >(
-    check && [values, plan?.words],
+    check && [values, plan?.words, logins],
     async (signal) =>
       check &&
       await withEffects(signal, check).then(
@@ -202,7 +206,9 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
           effects={verdict?.effects?.filter(({ change }) => !props.warnsOfLosses || change === "gains")}
         />
         {verdict?.warnings?.map((text) => <Note key={text} tone="warn">{capitalised(text)}</Note>)}
-        {error !== undefined && !isAtFields && <Note tone="bad">{explained(error)}</Note>}
+        {needsNewLogin(error)
+          ? <NewLoginNote />
+          : error !== undefined && !isAtFields && <Note tone="bad">{explained(error)}</Note>}
         {override && (isOverridden || hasCode(recalled(messageOf(error)), override.flag)) && (
           <Check
             value={isOverridden}
@@ -233,6 +239,16 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
         </footer>
       </Form>
     </Dialog>
+  );
+}
+
+function NewLoginNote(): JSX.Element {
+  return (
+    <Note tone="warn">
+      This needs a login within the last five minutes.{" "}
+      <button type="button" class="link" onClick={() => open(LOGIN_TAB_PATH)}>Sign in again</button>{" "}
+      in a new tab, and then go on here.
+    </Note>
   );
 }
 

@@ -85,7 +85,7 @@ export function addSessionOperations(
     description:
       "The browser gets a cookie that stands for the token of this request. It counts only at this host, and " +
       "only for pages of this host. The session ends with the token, after 12 hours, and after " +
-      "an hour without use.",
+      "an hour without use. It can grant access only in its first five minutes.",
     isFiltered: true,
     answers: { 204: { description: "The session has begun", headers: { "Set-Cookie": "Its cookie" } } },
     failures: ["unimplemented"],

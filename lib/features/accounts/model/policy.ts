@@ -34,7 +34,7 @@ export function policySentences(policy: Omit<LoginPolicy, "accounts">): readonly
       : "The web UI also accepts API tokens, which have no second factor.",
     policy.reauthentication
       ? "Granting access needs a login to an account within the last five minutes, or root on a host."
-      : "Any admin token or session can grant access.",
+      : "In a browser, granting access needs a login within the last five minutes. Programs need none.",
     policy.strict_codes
       ? "A code only works in its own 30 seconds."
       : "A code also works 30 seconds early or late.",

@@ -78,7 +78,7 @@ const SECOND_FACTOR = flag(
 const RULES = {
   reauthentication: flag(
     "Whether granting access, and ending other sessions of one's own, needs a login to an account within " +
-      "the last five minutes, or root on a host",
+      "the last five minutes, or root on a host. Otherwise only browsers need a recent login, of any kind",
   ).optional(),
   strict_codes: flag(
     "Whether a TOTP code only works in its own 30 s, and recovery codes end if the record of their use is lost",

@@ -39,7 +39,7 @@ function editRules(policy: LoginPolicy): void {
     fields: () => [
       {
         key: "reauthentication",
-        label: "Require a recent login to grant access",
+        label: "Only accounts may grant access",
         hint: "API tokens can then no longer manage users and tokens",
       },
       { key: "strict_codes", label: "Accept only the current code", hint: "The clocks must be exact" },

@@ -1,26 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { RequestsOfConnection } from "../../../../lib/api/pipeline/exchange.ts";
+import type { Role } from "../../../../lib/model/access/principal.ts";
 import { apiFixture } from "../../../support/api_fixture.ts";
 import { AccessHosts } from "../../access/support/access_hosts.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** A secured host with a viewer's token, and a clock that the test sets. */
-async function securedHost() {
+/** A secured host with a token, and a clock that the test sets. */
+async function securedHost(role: Role = "viewer") {
   await using held = new AsyncDisposableStack();
   const time = { now: Date.now() };
   const clock = () => time.now;
   const hosts = held.use(await AccessHosts.create());
   const { access } = held.use(await hosts.open({ isSigner: true, clock }));
   const expires = time.now + 48 * HOUR_MS;
-  const { text: token } = await access.createToken({ name: "ann", role: "viewer", expires, by: "local" });
+  const { text: token } = await access.createToken({ name: "ann", role, expires, by: "local" });
   const { app } = apiFixture({ access, clock, hostNames: ["virt1"] });
   held.defer(() => app.hangUp());
-  const send = async (line: string, headers: Record<string, string>, held?: RequestsOfConnection) => {
+  const send = async (line: string, headers: Record<string, string>, held?: RequestsOfConnection, body?: string) => {
     const [method = "", path] = line.split(" ");
     const connection = { loopback: false, principal: undefined, client: () => "192.0.2.7", held };
-    return await app.fetch(new Request(`https://virt1:8080${path}`, { method, headers }), connection);
+    return await app.fetch(new Request(`https://virt1:8080${path}`, { method, headers, body: body ?? null }), connection);
   };
   const signIn = async () => {
     const response = await send("POST /session", { authorization: `Bearer ${token}` });
@@ -90,6 +91,25 @@ Deno.test("a session ends after an hour without use, after 12 hours, and with it
   const session = await host.signIn();
   await host.access.revokeToken("ann");
   assert.equal(await host.status(session), 401);
+});
+
+Deno.test("a browser grants access only within five minutes of its login, and a program at any time", async () => {
+  await using host = await securedHost("admin");
+  const grant = async (headers: Record<string, string>, name: string): Promise<string | number> => {
+    const body = JSON.stringify({ name, role: "admin", expires: host.time.now + HOUR_MS });
+    const sent = { ...headers, "content-type": "application/json" };
+    const response = await host.send("POST /tokens", sent, undefined, body);
+    return (await response.json()).code ?? response.status;
+  };
+  const session = await host.signIn();
+  host.time.now += 299_000;
+  assert.equal(await grant(session, "early"), 201);
+  host.time.now += 1_000;
+  assert.equal(await grant(session, "late"), "login_too_old");
+  assert.equal((await host.send("DELETE /tokens/early", session)).status, 204, "revoking never waits");
+  assert.equal(await grant({ authorization: `Bearer ${host.token}` }, "program"), 201);
+  assert.equal(await grant(await host.signIn(), "again"), 201);
+  assert.equal(await grant(session, "late"), "login_too_old", "a new login does not renew an old cookie");
 });
 
 Deno.test("signing out ends the session and its streams, and no other session", async () => {

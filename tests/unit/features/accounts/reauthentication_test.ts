@@ -9,7 +9,8 @@ Deno.test("reauthentication lets a login grant access and end other sessions for
   await using site = await accountHosts();
   const { access, users } = site.virt1;
   const { login = {} } = await site.virt1.userOf((await site.enrol("ada")).token) ?? {};
-  const rule = new Reauthentication(access, () => site.time.now);
+  const rule = new Reauthentication(access, { beganAt: () => undefined }, () => site.time.now);
+  const request = new Request("https://virt1/");
   const requests = [
     ["UserReset", "post", "admin", "ada"],
     ["AccountSessionEnd", "delete", "viewer", "all"],
@@ -20,7 +21,7 @@ Deno.test("reauthentication lets a login grant access and end other sessions for
   const refused = () =>
     requests.filter(([id, method, access, name]) => {
       try {
-        return rule.require({ id, method, access, tag: "Tokens" }, { name, body: undefined }, login);
+        return rule.require({ id, method, access, tag: "Tokens" }, { request, name, body: undefined }, login);
       } catch {
         return true;
       }
