@@ -17,7 +17,7 @@ import type { TokenUpdateOptions } from "../wire/token_update.ts";
 import { currentUser } from "./current_user.ts";
 import { countsSnapshots, withSnapshotQuotas } from "./disk_quotas.ts";
 import { withNewGrant, withUpdatedGrant } from "./grants.ts";
-import { endMadeCredentials, makersFor } from "./made_credentials.ts";
+import { endCredential, withTokens } from "./made_credentials.ts";
 import { People } from "./oidc/people.ts";
 import { SharedList, type SharedListOptions } from "./shared_list.ts";
 import type { AccountState, Proof, StoredTeam, StoredToken } from "./signed_list.ts";
@@ -279,11 +279,10 @@ export class AccessControl implements AsyncDisposable {
       if (lookalike) {
         throw new VirtxError("token_exists", `there is a user "${lookalike.name}", and logins ignore case`);
       }
-      const makers = makersFor(list, by);
-      token = withNewGrant(list, { ...requested, ...makers && { makers } });
+      token = withNewGrant(list, requested);
       guardedEdit(mode, TOKENS.name, undefined, () => token);
       const others = this.#withRoom(list.tokens.filter((other) => !isRival(other)));
-      return withSnapshotQuotas(list, { ...list, tokens: [...others, token] });
+      return withSnapshotQuotas(list, withTokens(list, [...others, token]));
     }, mode);
     return token;
   }
@@ -331,13 +330,12 @@ export class AccessControl implements AsyncDisposable {
     const ref = idOfToken(given) ?? given;
     let warning: Message | undefined;
     await this.#list.change(`Cannot revoke token "${ref}"`, (list) => {
-      const isMeant = (token: StoredToken) => isTokenCalled(ref, token);
-      const revoked = list.tokens.find((token) => isMeant(token) && this.#isValid(token));
+      const revoked = list.tokens.find((token) => isTokenCalled(ref, token) && this.#isValid(token));
       if (revoked === undefined) throw new VirtxError("no_such_token", "there is none");
       guardedEdit(mode, TOKENS.name, revoked, () => undefined);
-      const ended = endMadeCredentials(list, revoked, this.#clock(), keepsMade);
+      const ended = endCredential(list, revoked, this.#clock(), keepsMade);
       warning = ended.warning;
-      return { ...list, tokens: ended.list.tokens.filter((token) => !isMeant(token)) };
+      return ended.list;
     }, mode);
     return warning;
   }

@@ -8,17 +8,49 @@ import type { AccessList, StoredToken } from "./signed_list.ts";
 import { userNameOf } from "./token.ts";
 
 export const INVITATION_MS = 3 * 86_400_000;
+/** Only the nearest are recorded, since those name the others. Every host reads the list all the time. */
+const MAKERS_MAX = 8;
+
+/** How a token, an account or an invitation came about. */
+interface Making {
+  /** Its key in `makers`. */
+  readonly key: string;
+  readonly by: string;
+  readonly created: number;
+}
 
 /**
- * The IDs to record in what a user makes: its own, and those of the credentials that it stems from. So the
- * line holds when a token in between is gone. It ends at an account, whose person is in charge of it.
- * @param by the user's name
+ * Replaces the tokens of a list, and records the credentials that each stems from. So a line holds when a
+ * token in between is gone, also if that is removed by a CA holder of the previous release. It ends at an
+ * account, whose person is in charge of it.
  */
-export function makersFor({ tokens }: AccessList, by: string): readonly string[] | undefined {
-  const maker = tokens.find((token) => userNameOf(token) === by);
-  if (maker === undefined) return undefined;
-  const earlier = maker.account ? [] : maker.makers ?? [];
-  return [...earlier.filter((id) => tokens.some((token) => token.id === id)), maker.id];
+export function withTokens(list: AccessList, tokens: readonly StoredToken[]): AccessList {
+  const remaining = new Set(tokens.map(({ id }) => id));
+  const known = new Set(list.tokens.flatMap(makingsOf).map(({ key }) => key));
+  const byId = new Map(list.tokens.map((token) => [token.id, token]));
+  const byName = new Map(list.tokens.map((token) => [userNameOf(token), token]));
+  const directMakers = (making: Making): readonly StoredToken[] => {
+    const recorded = list.makers?.[making.key];
+    if (recorded) return recorded.flatMap((id) => byId.get(id) ?? []);
+    const named = byName.get(making.by);
+    // What is new goes by the name alone, since the maker may come from a host whose clock is ahead.
+    return named && (!known.has(making.key) || hasMade(list, named, making)) ? [named] : [];
+  };
+  const makers: Record<string, readonly string[]> = {};
+  for (const making of tokens.flatMap(makingsOf)) {
+    const line = new Set(directMakers(making));
+    // An empty entry keeps the name from counting, which a later token may get.
+    if (line.size === 0 && list.makers?.[making.key] === undefined) continue;
+    const ids: string[] = [];
+    for (const maker of line) {
+      if (remaining.has(maker.id)) ids.push(maker.id);
+      if (ids.length === MAKERS_MAX) break;
+      if (maker.account) continue;
+      for (const earlier of directMakers(makingOf(maker))) line.add(earlier);
+    }
+    makers[making.key] = ids;
+  }
+  return { ...list, tokens, makers: Object.keys(makers).length > 0 ? makers : undefined };
 }
 
 /**
@@ -28,20 +60,23 @@ export function credentialsMadeBy(list: AccessList, origin: StoredToken, now: nu
   const line = lineOf(list, origin);
   const tokens = line.filter((token) => token !== origin && now < token.expires)
     .map(({ id, name, role, expires }) => ({ id, name, role, expires }));
-  const invitations = list.tokens.flatMap(({ id, name, role, by, account }) => {
-    if (account?.invitation === undefined || id === origin.id) return [];
-    const { expires, makers } = account.invitation;
-    const making = { by: account.invitedBy ?? by, created: expires - INVITATION_MS, makers };
-    return now < expires && line.some((maker) => hasMade(maker, making)) ? [{ id, name, role, expires }] : [];
+  const invitations = list.tokens.flatMap((token) => {
+    const { id, name, role } = token;
+    const making = invitationOf(token);
+    if (making === undefined || id === origin.id) return [];
+    const expires = making.created + INVITATION_MS;
+    const isMade = line.some((maker) => hasMade(list, maker, making));
+    return now < expires && isMade ? [{ id, name, role, expires }] : [];
   });
   return { tokens, invitations };
 }
 
 /**
- * Ends what a credential has made, unless that is to be kept. The accounts of other people stay.
+ * Removes a credential, and ends what it has made, unless that is to be kept. The accounts of other people
+ * stay.
  * @returns a warning that names all of it
  */
-export function endMadeCredentials(
+export function endCredential(
   list: AccessList,
   origin: StoredToken,
   now: number,
@@ -52,14 +87,15 @@ export function endMadeCredentials(
   const line = lineOf(list, origin);
   const accounts = list.tokens.filter((token) =>
     token !== origin && token.account && !token.account.invitation &&
-    line.some((maker) => hasMade(maker, token))
+    line.some((maker) => hasMade(list, maker, makingOf(token)))
   ).map(({ name }) => `"${name}"`);
   const warning = allWarnings([
     text !== "" &&
     (keeps ? leftBehindWarning(origin, made) : msg`what "${origin.name}" has made ends too: ${text}`),
     accounts.length > 0 && msg`the accounts that "${origin.name}" has invited stay: ${listed(accounts)}`,
   ]);
-  return { list: keeps ? list : withoutCredentials(list, made), made, warning };
+  const tokens = keeps ? list.tokens : withoutCredentials(list.tokens, made);
+  return { list: withTokens(list, tokens.filter(({ id }) => id !== origin.id)), made, warning };
 }
 
 export function leftBehindWarning({ name }: StoredToken, made: UserCredentials): Message | undefined {
@@ -68,31 +104,47 @@ export function leftBehindWarning({ name }: StoredToken, made: UserCredentials):
 }
 
 /** A credential with all tokens that stem from it. */
-function lineOf({ tokens }: AccessList, origin: StoredToken): readonly StoredToken[] {
+function lineOf(list: AccessList, origin: StoredToken): readonly StoredToken[] {
   const line = new Set([origin]);
   for (const maker of line) {
-    for (const token of tokens) if (!token.account && hasMade(maker, token)) line.add(token);
+    for (const token of list.tokens) {
+      if (!token.account && hasMade(list, maker, makingOf(token))) line.add(token);
+    }
   }
   return [...line];
 }
 
-function hasMade(
-  maker: StoredToken,
-  { by, created, makers }: Pick<StoredToken, "by" | "created" | "makers">,
-): boolean {
+function makingsOf(token: StoredToken): readonly Making[] {
+  return [makingOf(token), invitationOf(token)].filter((making) => making !== undefined);
+}
+
+function makingOf({ id, by, created }: StoredToken): Making {
+  return { key: id, by, created };
+}
+
+function invitationOf({ by, account }: StoredToken): Making | undefined {
+  if (account?.invitation === undefined) return undefined;
+  const { hash, expires } = account.invitation;
+  return { key: hash, by: account.invitedBy ?? by, created: expires - INVITATION_MS };
+}
+
+function hasMade(list: AccessList, maker: StoredToken, { key, by, created }: Making): boolean {
+  const makers = list.makers?.[key];
   if (makers !== undefined) return makers.includes(maker.id);
   // What is stored without IDs goes by the name. That of a token can be reused, so it must be the older one.
   return by === userNameOf(maker) && (maker.account !== undefined || created >= maker.created);
 }
 
 /** Revokes tokens, and lets invitations expire. The invited accounts stay. */
-function withoutCredentials(list: AccessList, { tokens, invitations }: UserCredentials): AccessList {
+function withoutCredentials(
+  all: readonly StoredToken[],
+  { tokens, invitations }: UserCredentials,
+): readonly StoredToken[] {
   const ids = new Set([...tokens, ...invitations].map(({ id }) => id));
-  const kept = list.tokens.flatMap((token): StoredToken[] => {
+  return all.flatMap((token): StoredToken[] => {
     if (!ids.has(token.id)) return [token];
     const invitation = token.account?.invitation;
     if (!token.account || !invitation) return [];
     return [{ ...token, account: { ...token.account, invitation: { ...invitation, expires: 0 } } }];
   });
-  return { ...list, tokens: kept };
 }

@@ -24,9 +24,6 @@ const Amount = z.int().min(0).optional();
 
 const Sha256 = z.string().regex(/^[0-9a-f]{64}$/);
 
-/** See makersFor in made_credentials.ts. */
-const Makers = z.array(z.string()).readonly().optional();
-
 const Token = z.object({
   id: z.string().regex(/^[0-9a-f]{12}$/),
   name: z.string().min(1),
@@ -36,7 +33,6 @@ const Token = z.object({
   expires: Time,
   /** Who made it. */
   by: z.string(),
-  makers: Makers,
   /** For a visitor: how its home names the login that the visit belongs to. */
   visit: z.string().optional(),
   /** SHA-256 of the token in hexadecimal digits. */
@@ -45,7 +41,7 @@ const Token = z.object({
 
 const AccountState = z.looseObject({
   /** Set until the person has chosen a password. */
-  invitation: z.object({ hash: Sha256, expires: Time, makers: Makers }).optional(),
+  invitation: z.object({ hash: Sha256, expires: Time }).optional(),
   /** Who has made the invitation. A stored one may lack it. */
   invitedBy: z.string().optional(),
   /** Set if the invitation only replaces the password. */
@@ -191,9 +187,9 @@ const List = z.object({
   certified: z.array(CertifiedToken).optional(),
   accounts: z.array(AccountToken).optional(),
   requiresSecondFactor: z.boolean().optional(),
-  loginRules: LoginRules.optional(),
+  /** It also holds `makers`, since a CA holder of the previous release keeps unknown fields only here. */
+  loginRules: LoginRules.extend({ makers: z.record(z.string(), z.array(z.string())).optional() }).optional(),
   teams: z.array(Team.optional().catch(undefined)).optional(),
-  formerTeamTags: z.array(z.object({ name: z.string(), value: z.string() })).optional(),
   revoked: z.array(RevokedHost),
   /** Ignored if a later version has changed it: the rest of the list still counts. */
   oidc: Oidc.optional().catch(undefined),
@@ -212,8 +208,11 @@ export interface AccessList {
   readonly writes?: readonly string[];
   readonly tokens: readonly StoredToken[];
   readonly teams?: readonly StoredTeam[] | undefined;
-  /** The tags of deleted teams that have left VMs or data. */
-  readonly formerTeamTags?: readonly NonNullable<VmScope["custom"]>[] | undefined;
+  /**
+   * The IDs of the credentials that a token or an invitation stems from, by the ID of the token or the hash
+   * of the invitation. See made_credentials.ts.
+   */
+  readonly makers?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly revoked: readonly RevokedHost[];
   /** Whether browsers are refused API tokens, which have no second factor. */
   readonly requiresSecondFactor?: boolean | undefined;
@@ -246,8 +245,10 @@ export function signList(list: AccessList, cluster: string, key: string): string
     kindOf,
   );
   const oidc = list.oidc && storedOidc(list.oidc);
+  const { makers, ...rest } = list;
+  const loginRules = makers ? { ...list.loginRules, makers } : list.loginRules;
   const text = JSON.stringify(
-    { cluster, ...list, tokens, limited, confined, certified, accounts, oidc },
+    { cluster, ...rest, tokens, limited, confined, certified, accounts, oidc, loginRules },
     // A scope is stored without these fields if they are false.
     (key, value) => (key === "private" || key === "file_restore") && value === false ? undefined : value,
   );
@@ -274,6 +275,7 @@ export function readSignedList(
   if (list === undefined) throw invalid("this version cannot read it");
   if (list.cluster !== cluster) throw invalid("it belongs to another cluster");
   const { number, tokens, limited = [], confined = [], certified = [], revoked, oidc, devices } = list;
+  const { makers, ...loginRules } = list.loginRules ?? {};
   const known = [...confined, ...certified, ...list.accounts ?? []].filter((token) => token !== undefined);
   return {
     number,
@@ -281,9 +283,9 @@ export function readSignedList(
     revoked,
     ...(list.writes && { writes: list.writes }),
     ...(list.teams && { teams: list.teams.filter((team) => team !== undefined) }),
-    ...(list.formerTeamTags && { formerTeamTags: list.formerTeamTags }),
+    ...(makers && { makers }),
     ...(list.requiresSecondFactor && { requiresSecondFactor: true }),
-    ...(list.loginRules && { loginRules: list.loginRules }),
+    ...(Object.keys(loginRules).length > 0 && { loginRules }),
     ...(oidc && { oidc }),
     ...(devices && { devices }),
     ...(list.snapshotQuotas && { snapshotQuotas: list.snapshotQuotas }),

@@ -49,10 +49,16 @@ export class Signers {
     return uuid === this.#o.self ? undefined : uuid;
   }
 
-  /** Likewise for work that any holder but `except` can do. This host is preferred. */
+  /**
+   * Likewise for work that any holder but `except` can do. This host is preferred, and then the newest
+   * release, since an older one applies its own defaults to scopes, teams and revocations.
+   */
   any(except?: string): string | undefined {
     const { self } = this.#o;
-    const all = this.ranked.map(({ uuid }) => uuid).filter((uuid) => uuid !== except);
+    const cost = ({ uuid }: Peer): number => Number(this.isImpaired(uuid));
+    const all = this.ranked.toSorted((a, b) => cost(a) - cost(b) || newestFirst(a, b))
+      .map(({ uuid }) => uuid)
+      .filter((uuid) => uuid !== except);
     return all[0] === self || (all.includes(self) && !this.isImpaired(self)) ? undefined : all[0];
   }
 
@@ -70,4 +76,8 @@ export class Signers {
       .filter((peer) => seniority(peer) >= 0)
       .sort((a, b) => seniority(a) - seniority(b) || (a.uuid < b.uuid ? -1 : 1));
   }
+}
+
+function newestFirst(one: Peer, other: Peer): number {
+  return (other.version ?? "").localeCompare(one.version ?? "", "en", { numeric: true });
 }

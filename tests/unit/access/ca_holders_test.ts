@@ -41,6 +41,15 @@ Deno.test("a new cluster gets three holders, and an existing one only when asked
   }
 });
 
+Deno.test("changes of access go to a holder with the newest release", async () => {
+  await using all = await CaHosts.shared(4);
+  all.host(1).version = "0.7.0";
+  assert.equal(all.host(4).signers.any(), all.host(2).uuid);
+  all.host(2).isUp = false;
+  all.host(3).isUp = false;
+  assert.equal(all.host(4).signers.any(), all.host(1).uuid);
+});
+
 Deno.test("a dead holder is replaced once it is removed, and deletes its key if it returns", async () => {
   await using all = await CaHosts.shared(4);
   const [dead, two] = [all.host(1), all.host(2)];

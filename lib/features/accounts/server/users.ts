@@ -5,10 +5,10 @@ import { withSnapshotQuotas } from "../../../access/disk_quotas.ts";
 import { withUpdatedGrant } from "../../../access/grants.ts";
 import {
   credentialsMadeBy,
-  endMadeCredentials,
+  endCredential,
   INVITATION_MS,
   leftBehindWarning,
-  makersFor,
+  withTokens,
 } from "../../../access/made_credentials.ts";
 import type { AccountState } from "../../../access/signed_list.ts";
 import { newToken } from "../../../access/token.ts";
@@ -169,7 +169,7 @@ export class Users {
       };
       invited = { account: { ...account, account: state }, code };
       const value = kept && JSON.stringify({ ...JSON.parse(kept), password: NO_PASSWORD });
-      return { list: withAccount(list, invited.account), id: account.id, value };
+      return { list: withTokens(list, withAccount(list, invited.account).tokens), id: account.id, value };
     }, mode);
     return invited as Invited;
   }
@@ -189,11 +189,8 @@ export class Users {
     await this.#o.writer.changeAccount(`Cannot delete user "${name}"`, (list) => {
       const account = accountCalled(list, name);
       guardedEdit(mode, USERS.name, settingsOf(account), () => undefined);
-      const ended = endMadeCredentials(list, account, this.#o.clock(), keepsMade);
-      const next = withSnapshotQuotas(list, {
-        ...list,
-        tokens: ended.list.tokens.filter((token) => token !== account),
-      });
+      const ended = endCredential(list, account, this.#o.clock(), keepsMade);
+      const next = withSnapshotQuotas(list, ended.list);
       const warning = allWarnings([lastAdministratorWarning(account, list, next), ended.warning]);
       deleted = { id: account.id, made: ended.made, warning };
       return { list: next, id: account.id, value: undefined };
@@ -209,8 +206,7 @@ export class Users {
   }
 
   #invited(hash: string, invitedBy: string, disabled: boolean | undefined): AccountState {
-    const makers = makersFor(this.#o.access.list.current, invitedBy);
-    const invitation = { hash, expires: this.#o.clock() + INVITATION_MS, ...makers && { makers } };
+    const invitation = { hash, expires: this.#o.clock() + INVITATION_MS };
     return { ...newEpoch(), invitation, invitedBy, ...disabled && { disabled } };
   }
 }

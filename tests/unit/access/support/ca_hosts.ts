@@ -39,6 +39,7 @@ export class CaHost {
   isSigner = false;
   canHold = true;
   isTooOld = false;
+  version = "0.8.0";
   /** Whether other holders cannot connect to it. */
   isCutOff = false;
   fault: FaultHook | undefined;
@@ -59,6 +60,7 @@ export class CaHost {
       port: 8080,
       prototype: false,
       isTooOld: this.isTooOld,
+      version: this.version,
       capabilities: new Set(canHold ? ["shared_ca"] : []),
     };
     return { peer, cstate: this.isUp ? HostState.active : HostState.failed };

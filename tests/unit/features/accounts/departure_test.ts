@@ -101,6 +101,32 @@ Deno.test("a revocation ends what the token has made, also past a token that is 
   await assert.rejects(site.accept(open.code), WRONG);
 });
 
+Deno.test("a line of tokens holds if the previous release has made it, or has removed a token from it", async () => {
+  await using site = await accountHosts();
+  const { access } = site.virt1;
+  const token = (name: string, by: string) =>
+    access.createToken({ name, role: "admin", expires: site.time.now + 1e9, by });
+  const makeLine = async (): Promise<void> => {
+    await token("stolen", "local");
+    await token("between", "stolen");
+    await token("heir", "between");
+  };
+  await makeLine();
+  await access.list.change("", (list) => ({ ...list, makers: undefined }));
+  await access.revokeToken("between", {}, true);
+  assert.match(String(await access.revokeToken("stolen")), /ends too: the token "heir"/);
+
+  await makeLine();
+  const stored = JSON.parse(JSON.parse(access.list.signedText ?? "").list);
+  assert.deepEqual(stored.loginRules.makers, access.list.current.makers, "only there does it keep them");
+  await access.list.change("", (list) => ({
+    ...list,
+    tokens: list.tokens.filter(({ name }) => name !== "between"),
+  }));
+  assert.match(String(await access.revokeToken("stolen")), /ends too: the token "heir"/);
+  assert.equal(access.list.current.makers, undefined);
+});
+
 Deno.test("the last administrator who can log in is warned of a demotion, a suspension and a deletion", async () => {
   await using site = await accountHosts();
   const { users } = site.virt1;
