@@ -46,13 +46,14 @@ export function declaredIn(
     mistakes.push(...issues.found.map(({ field, message }) => `${at(field)}: ${field} ${message}`));
   }
   if (mistakes.length === 0 && found.size === 0) mistakes.push("the files declare nothing");
+  const declaresTeam = [...found.values()].some(({ kind }) => kind === "team");
   const own = found.get("stack")?.name;
   const stack = input.string("stack") ?? own;
   if (stack !== undefined && !LABEL.test(stack)) mistakes.push(`--stack ${LABEL_RULE}`);
   if (own !== undefined && stack !== own) mistakes.push(`--stack is "${stack}", but the files name "${own}"`);
   if (own === undefined && input.flag("prune")) {
     mistakes.push('--prune needs all files of a stack, and among them a document with "kind: stack"');
-  } else if (stack === undefined && input.flag("adopt")) {
+  } else if (stack === undefined && input.flag("adopt") && !declaresTeam) {
     mistakes.push('--adopt needs --stack, or a document with "kind: stack" and a name');
   }
   if (input.flag("restore") && input.flag("no-restore")) {

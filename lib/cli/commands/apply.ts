@@ -22,7 +22,11 @@ export const applyCommands = (features: readonly CliFeature[]): readonly Command
     flags: [
       { name: "dry-run", summary: "Only show the differences; exit with 2 if there are any" },
       { name: "prune", summary: "Delete what this stack has created and no longer declares" },
-      { name: "adopt", summary: "Add existing objects to this stack, so that --prune may delete them" },
+      {
+        name: "adopt",
+        summary:
+          "Add existing objects to this stack, so that --prune may delete them, and give new teams the VMs with their tags",
+      },
       { name: "stack", value: "<name>", summary: "The stack that these files are a part of" },
       { name: "restore", summary: "Take a missing VM from the trash, even if apply has not pruned it" },
       { name: "no-restore", summary: "Create a missing VM with new disks, even if apply has pruned it" },

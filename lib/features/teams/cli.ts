@@ -26,7 +26,7 @@ export const TEAMS_CLI: CliFeature = {
         flags: [
           ...SCOPE_FLAGS,
           { name: "reset-scope", summary: "Remove its grants and quotas, except those that you give now" },
-          { name: "adopt", summary: "Accept the VMs and data that a deleted team with its tag has left" },
+          { name: "adopt", summary: "Accept the VMs and data that already have its tag" },
         ],
         examples: [{
           command: "virtx team set blue --max-vms 10",

@@ -10,7 +10,7 @@ type FlagLabel = readonly [flag: string, label: string, meaning?: FlagMeaning];
 /** The first match counts. */
 export const FLAG_LABELS: readonly FlagLabel[] = [
   ["--accept-no-watchdog", "Accept hosts without a watchdog"],
-  ["--adopt", "Adopt a deleted team's VMs"],
+  ["--adopt", "Adopt the VMs with its tag"],
   ["--allow-stall", "Allow stalls"],
   ["--allow-weaker-firewall", "Allow a weaker firewall"],
   ["--apply", "Now, as far as possible"],

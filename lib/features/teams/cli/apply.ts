@@ -16,5 +16,9 @@ export const KINDS: readonly Kind[] = [clusterObject("team", "/teams", {
     scope: scopeInFile(withTeamTag(name, storedScope(await scopeFromFile(scope, site), "operator")), site),
   }),
   needs: scopeNeeds,
-  toBody: async ({ scope }, site) => ({ scope: await scopeFromFile(scope, site), reset_scope: true }),
+  toBody: async ({ scope }, site) => ({
+    scope: await scopeFromFile(scope, site),
+    reset_scope: true,
+    ...site.input.flag("adopt") && { adopt: true },
+  }),
 })];

@@ -26,7 +26,7 @@ export const TeamListSchema = z.object({ items: z.array(TeamSchema) }).openapi("
 export const TeamOptionsSchema = z.strictObject({
   scope: TokenUpdateOptionsSchema.shape.scope,
   reset_scope: flag("Remove the whole scope first").optional(),
-  adopt: flag("Accept the VMs and data that a deleted team with its tag has left").optional(),
+  adopt: flag("Accept the VMs and data that already have its tag").optional(),
 }).openapi("TeamOptions");
 export type TeamOptions = z.output<typeof TeamOptionsSchema>;
 

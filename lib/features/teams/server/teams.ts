@@ -11,8 +11,9 @@ import { TEAMS } from "../../../model/access/kinds.ts";
 import { storedScope } from "../../../model/access/scope_defaults.ts";
 import type { Team, TeamMember } from "../../../model/api.gen.ts";
 import { guardedEdit, type Mode, type SetMode } from "../../../model/dry_run.ts";
-import { orFailure, VirtxError } from "../../../model/error.ts";
+import { VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
+import type { CustomField } from "../../../model/vm.ts";
 import type { ClusterObjects } from "../../../registry/cluster_objects.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { Clock } from "../../../std/clock.ts";
@@ -72,17 +73,10 @@ export class Teams {
         name,
         storedScope(options.scope ?? {}, "operator", options.reset_scope ? undefined : before?.scope),
       );
-    const { current } = this.#o.access.list;
-    const { custom: tag } = scopeAfter(current.teams?.find((team) => team.name === name));
-    const isFormer = current.formerTeamTags?.some((former) => isSameData(former, tag));
-    const inherited = tag && isFormer && !options.adopt ? await this.#o.leftovers(tag) : [];
-    if (inherited.length > 0) {
-      throw new VirtxError(
-        "conflict",
-        msg`Cannot save team "${name}": it would get the VMs, backups or trash that a deleted team with its tag has
-          left (${listed(inherited)}); choose another name, or pass --adopt`,
-      );
-    }
+    const present = this.#o.access.list.current.teams?.find((team) => team.name === name);
+    const { custom: tag } = scopeAfter(present);
+    const isTaken = this.#o.access.list.current.teams?.some(({ scope }) => isSameData(scope.custom, tag));
+    if (tag && !isTaken && !options.adopt) await this.#requireUnused(name, tag);
     await this.#o.access.list.change(`Cannot save team "${name}"`, (list) => {
       const { teams = [] } = list;
       const before = teams.find((team) => team.name === name);
@@ -94,17 +88,13 @@ export class Teams {
       const rival = teams.find((team) => team !== before && isSameData(team.scope.custom, scope.custom));
       if (rival) throw new VirtxError("conflict", `team "${rival.name}" already has that tag`);
       const team = guardedEdit(mode, TEAMS.name, before, () => ({ ...before ?? fresh, scope }));
-      const formerTeamTags = list.formerTeamTags?.filter((former) => !isSameData(former, tag));
-      return withSnapshotQuotas(list, { ...withTeam(list, team), formerTeamTags });
+      return withSnapshotQuotas(list, withTeam(list, team));
     }, mode);
   }
 
   /** Its expired tokens go with it. @throws VirtxError no_such_team, conflict */
   async delete(name: string, mode: Mode): Promise<void> {
-    const { access, lists, leftovers, log } = this.#o;
-    const tag = access.list.current.teams?.find((team) => team.name === name)?.scope.custom;
-    const left = tag && !mode.isDryRun ? await orFailure(leftovers(tag)) : [];
-    const formerTags = tag && (left instanceof VirtxError || left.length > 0) ? [tag] : [];
+    const { access, lists, log } = this.#o;
     let id = "";
     await access.list.change(`Cannot delete team "${name}"`, (list) => {
       const team = teamCalled(list, name);
@@ -116,12 +106,22 @@ export class Teams {
       id = team.id;
       const teams = list.teams?.filter((other) => other !== team);
       const tokens = list.tokens.filter((token) => token.team !== name);
-      const formerTeamTags = [...list.formerTeamTags ?? [], ...formerTags];
-      return withSnapshotQuotas(list, { ...list, teams, tokens, formerTeamTags });
+      return withSnapshotQuotas(list, { ...list, teams, tokens });
     }, mode);
     if (mode.isDryRun) return;
     await lists.change(id, () => undefined)
       .catch((error) => logFailure(log, "warn", "cannot delete the record of a team's quota", error));
+  }
+
+  /** Nothing tells what a deleted team has left from what was tagged for a new one, so both are refused. */
+  async #requireUnused(name: string, tag: CustomField): Promise<void> {
+    const carriers = await this.#o.leftovers(tag);
+    if (carriers.length === 0) return;
+    throw new VirtxError(
+      "conflict",
+      msg`Cannot save team "${name}": it would get the VMs, backups or trash that already have its tag
+        (${listed(carriers)}); choose another name, or pass --adopt`,
+    );
   }
 
   #members({ tokens, oidc }: AccessList, { name: team }: StoredTeam): readonly TeamMember[] {

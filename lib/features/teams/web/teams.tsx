@@ -86,7 +86,7 @@ async function edit(listed?: Team): Promise<void> {
           }
           : field
       ),
-      { key: "adopt", label: "Adopt a deleted team's VMs", isAdvanced: true },
+      { key: "adopt", label: "Adopt the VMs with its tag", isAdvanced: true },
     ],
     plan(values) {
       const { name, adopt } = values;

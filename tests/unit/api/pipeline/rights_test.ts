@@ -56,7 +56,8 @@ async function twoHosts(grant: Partial<TokenRequest>) {
     vm,
     conditions,
     send,
-    change: (parts: Partial<TokenRequest>) => access.updateToken("ann", { ...asRequested(parts), reset_scope: true }),
+    change: (parts: Partial<TokenRequest>) =>
+      access.updateToken("ann", { ...asRequested(parts), reset_scope: true }),
     startByStaleHost: async () => (await send(stale, `POST /vms/${vm}/runstate/boot?dry_run=true`)).status,
     [Symbol.asyncDispose]: () => moved.disposeAsync(),
   };

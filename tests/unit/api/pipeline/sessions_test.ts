@@ -18,10 +18,18 @@ async function securedHost(role: Role = "viewer") {
   const { text: token } = await access.createToken({ name: "ann", role, expires, by: "local" });
   const { app } = apiFixture({ access, clock, hostNames: ["virt1"] });
   held.defer(() => app.hangUp());
-  const send = async (line: string, headers: Record<string, string>, held?: RequestsOfConnection, body?: string) => {
+  const send = async (
+    line: string,
+    headers: Record<string, string>,
+    held?: RequestsOfConnection,
+    body?: string,
+  ) => {
     const [method = "", path] = line.split(" ");
     const connection = { loopback: false, principal: undefined, client: () => "192.0.2.7", held };
-    return await app.fetch(new Request(`https://virt1:8080${path}`, { method, headers, body: body ?? null }), connection);
+    return await app.fetch(
+      new Request(`https://virt1:8080${path}`, { method, headers, body: body ?? null }),
+      connection,
+    );
   };
   const signIn = async () => {
     const response = await send("POST /session", { authorization: `Bearer ${token}` });

@@ -359,7 +359,11 @@ Deno.test("a version that does not know all limits of a token refuses it", async
   const { access, credentials } = signer;
   const token = { role: "operator", expires: Date.now() + HOUR_MS, by: "local" } as const;
   const scope = { hosts: [numberedUuid(1000)], limits: { vms: 1 } };
-  const { text } = await access.createToken({ ...token, name: "confined", scope: explicitScope(scope, "operator") });
+  const { text } = await access.createToken({
+    ...token,
+    name: "confined",
+    scope: explicitScope(scope, "operator"),
+  });
   assert.deepEqual(access.userOf(text)?.scope, scope);
   const stored = await Deno.readTextFile(hosts.path("latest"));
   const list = JSON.parse(JSON.parse(stored).list);

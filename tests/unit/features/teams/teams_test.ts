@@ -174,7 +174,7 @@ Deno.test("a team gives its members one scope, quota and set of images", async (
       await fails("team delete blue", /first remove its members: token "ada", token "bob", token "watch"/);
       await must("token revoke ada bob watch");
       assert.match(await must("team delete blue"), /"blue" loses access to VM db/);
-      await fails("team create blue", /a deleted team with its tag has left \(.*db.*\); .*--adopt/);
+      await fails("team create blue", /already have its tag \(.*db.*\); .*--adopt/);
       await fails("team create heir --tag team=blue", /--adopt/);
       assert.match(await must("team create blue --adopt"), /"blue" gains access to VM db/);
       assert.deepEqual(await (await member("ada", "--role operator --team blue")).images(), []);
@@ -186,8 +186,22 @@ Deno.test("a team gives its members one scope, quota and set of images", async (
     await must("vm create payroll --memory 64MiB --disk size=1MiB --tag team=brief");
     await must("vm delete payroll --storage --yes");
     await must("team delete brief");
-    await fails("team create brief", /has left \(payroll\)/);
+    await fails("team create brief", /its tag \(payroll\)/);
     await must("trash empty payroll --yes");
     await must("team create brief");
+  });
+
+  await step("a team only gets the VMs that already have its tag on request, also from a file", async () => {
+    await must("vm create orphan --memory 64MiB --disk size=1MiB --tag team=gone");
+    await fails("team create gone", /its tag \(orphan\)/);
+    await fails("team update brief --tag team=gone", /its tag \(orphan\)/);
+    const file = host.root.at("gone.yaml");
+    await Deno.writeTextFile(file, "kind: team\nname: gone\n");
+    await fails(`apply ${file} --yes`, /its tag \(orphan\); .*--adopt/);
+    await must(`apply ${file} --yes --adopt`);
+    await must("team update gone --max-vms 2");
+    const vm = { name: "first", memory: "64MiB", custom: { team: "fresh" }, disks: [{ size: "1MiB" }] };
+    await Deno.writeTextFile(file, JSON.stringify([vm, { kind: "team", name: "fresh" }]));
+    await must(`apply ${file} --yes`);
   });
 });
