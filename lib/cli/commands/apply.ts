@@ -24,8 +24,7 @@ export const applyCommands = (features: readonly CliFeature[]): readonly Command
       { name: "prune", summary: "Delete what this stack has created and no longer declares" },
       {
         name: "adopt",
-        summary:
-          "Add existing objects to this stack, so that --prune may delete them, and give new teams the VMs with their tags",
+        summary: "Add existing objects to this stack, so that --prune may delete them, and VMs to new teams",
       },
       { name: "stack", value: "<name>", summary: "The stack that these files are a part of" },
       { name: "restore", summary: "Take a missing VM from the trash, even if apply has not pruned it" },

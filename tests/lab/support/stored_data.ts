@@ -28,6 +28,12 @@ const NOT_STORED = /\.(since|added) is "|\.files\.0\.state is "foreign"|^\$\.siz
 
 const AUDIT_COPIES = "/vms/.virtxd/audit";
 
+/** An export has its kinds in the order in which they are applied, and that differs between releases. */
+function comparable(line: string, listing: unknown): unknown {
+  if (!line.startsWith("virtx export ") || !Array.isArray(listing)) return listing;
+  return Object.groupBy(listing, ({ kind }) => String(kind));
+}
+
 export async function requireListings(
   must: (line: string) => Promise<string>,
   { listings }: StoredState,
@@ -37,7 +43,10 @@ export async function requireListings(
     await until(
       line,
       async () => {
-        lost = lostValues(old, JSON.parse(await must(line))).filter((one) => !NOT_STORED.test(one));
+        const now = JSON.parse(await must(line));
+        lost = lostValues(comparable(line, old), comparable(line, now)).filter((one) =>
+          !NOT_STORED.test(one)
+        );
         return lost.length === 0 || undefined;
       },
       30_000,

@@ -4,9 +4,10 @@ import { clusterObject } from "../../../cli/apply/objects.ts";
 import { scopeFromFile, scopeInFile, scopeNeeds } from "../../../cli/apply/scopes.ts";
 import { storedScope } from "../../../model/access/scope_defaults.ts";
 import { ignoring } from "../../../model/error.ts";
+import type { Positioned } from "../../../std/inserted.ts";
 import { withTeamTag } from "../model/hand_over.ts";
 
-export const KINDS: readonly Kind[] = [clusterObject("team", "/teams", {
+const TEAM: Kind = clusterObject("team", "/teams", {
   async list(site) {
     // An export must also work against openSUSE/virtx, and in a cluster that is not secured.
     const listing = site.cluster.call("GET /teams").catch(ignoring("not_found", "unimplemented"));
@@ -21,4 +22,7 @@ export const KINDS: readonly Kind[] = [clusterObject("team", "/teams", {
     reset_scope: true,
     ...site.input.flag("adopt") && { adopt: true },
   }),
-})];
+});
+
+/** A new team is refused once VMs have its tag. */
+export const KINDS: readonly Positioned<Kind>[] = [{ ...TEAM, before: "vm" }];
