@@ -23,6 +23,7 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
   let seed = "";
   let recoveryCodes: string[] = [];
   let fingerprint = "";
+  let token = "";
   const totp = (steps = 0) =>
     new TOTP({ secret: Secret.fromBase32(seed) }).generate({ timestamp: Date.now() + steps * 30_000 });
   const logIn = (passcode: string) =>
@@ -89,7 +90,7 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
     await button(page.getByRole("dialog"), "Require").click();
     await tokenUser.getByLabel("User name").waitFor();
     assert.equal(await button(tokenUser, "Use a token").count(), 0);
-    const token = await lab.tokenOf("program", "admin");
+    token = await lab.tokenOf("program", "admin");
     const status = (route: string) =>
       root.must(`curl -sko /dev/null -w '%{http_code}' -H 'authorization: Bearer ${token}' -X ${route}`);
     assert.equal(await status("GET https://virt1:8080/vms"), "200");
@@ -101,6 +102,24 @@ Deno.test("a person is invited, enrols, logs in at any host, and is removed", as
     await tokenUser.reload();
     await button(tokenUser, "Use a token").click();
     await signIn(tokenUser, token);
+  });
+
+  await step("a form whose login is too old leads through a new one, and keeps its entries", async () => {
+    const dryRun = /\/tokens\?dry_run/;
+    await tokenUser.route(dryRun, (route) => route.fulfill({ status: 403, json: { code: "login_too_old" } }));
+    await tokenUser.goto("/ui/access");
+    await button(tokenUser, "Create token").first().click();
+    const form = tokenUser.getByRole("dialog");
+    const name = form.getByLabel("Name", { exact: true });
+    await name.fill("late");
+    const [tab] = await Promise.all([tokenUser.waitForEvent("popup"), button(form, "Sign in again").click()]);
+    await tokenUser.unroute(dryRun);
+    await button(tab, "Use a token").click();
+    await tab.getByLabel("Token").fill(token);
+    await Promise.all([tab.waitForEvent("close"), button(tab, "Sign in").click({ noWaitAfter: true })]);
+    await button(form, "Sign in again").waitFor({ state: "detached" });
+    assert.equal(await name.inputValue(), "late");
+    await button(form, "Cancel").click();
   });
 
   await step("a new password ends all sessions", async () => {

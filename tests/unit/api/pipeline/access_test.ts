@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { Authentication } from "../../../../lib/api/pipeline/authentication.ts";
+import { explicitScope } from "../../../../lib/model/access/scope_defaults.ts";
 import type { Exchange } from "../../../../lib/api/pipeline/exchange.ts";
 import { forwardedHeaders } from "../../../../lib/api/pipeline/forwarded_messages.ts";
 import type { HostUseCases } from "../../../../lib/vm/interfaces/use_cases.ts";
@@ -220,9 +221,9 @@ Deno.test("a token for another host is good for no operation that shows or chang
     storage: vm,
   };
   const { paths } = await (await call("GET", "/openapi.json")).json();
-  const scope = { hosts: [numberedUuid(2000)] };
   const filtered: string[] = [];
   for (const role of ["viewer", "operator"] as const) {
+    const scope = explicitScope({ hosts: [numberedUuid(2000)] }, role);
     const token = { name: `elsewhere-${role}`, role, expires: Date.now() + 3_600_000, by: "local", scope };
     const { text } = await access.createToken(token);
     const headers = { "authorization": `Bearer ${text}`, "content-type": "application/json" };

@@ -101,7 +101,7 @@ Deno.test("a session ends after an hour without use, after 12 hours, and with it
   assert.equal(await host.status(session), 401);
 });
 
-Deno.test("a browser grants access only within five minutes of its login, and a program at any time", async () => {
+Deno.test("only a browser needs a login within five minutes to grant access", async () => {
   await using host = await securedHost("admin");
   const grant = async (headers: Record<string, string>, name: string): Promise<string | number> => {
     const body = JSON.stringify({ name, role: "admin", expires: host.time.now + HOUR_MS });

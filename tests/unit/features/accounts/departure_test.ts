@@ -101,7 +101,7 @@ Deno.test("a revocation ends what the token has made, also past a token that is 
   await assert.rejects(site.accept(open.code), WRONG);
 });
 
-Deno.test("a line of tokens holds if the previous release has made it, or has removed a token from it", async () => {
+Deno.test("a line of tokens holds if the previous release has made or changed it", async () => {
   await using site = await accountHosts();
   const { access } = site.virt1;
   const token = (name: string, by: string) =>
