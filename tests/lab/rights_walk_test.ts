@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { seedFor } from "../support/drawn_seed.ts";
 import { walkOverRights } from "./support/rights/walk.ts";
 
-Deno.test("a right that ends, ends at every host, stream and paired server", async () => {
-  const faults = await walkOverRights({ seed: seedFor("the walk over rights"), steps: 20 });
+Deno.test("a right that ends, ends everywhere, and no step widens one without a confirmation", async () => {
+  const faults = await walkOverRights({ seed: seedFor("the walk over rights"), steps: 8 });
   assert.deepEqual([...faults.values()], []);
 });

@@ -1,13 +1,19 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** The steps of the walk over rights. Each changes the cluster and the model alike. */
+/**
+ * The steps of the walk over rights. Each changes the cluster and the model alike. One that has a
+ * confirmation is also sent without it, and must then widen nobody's reach.
+ */
 import assert from "node:assert/strict";
 import { enrolledAccount } from "../accounts.ts";
 import {
   type Credential,
   type Holder,
   mayOperate,
+  type Rights,
   rightsOf,
   ROLES,
+  stemsFrom,
+  type Team,
   TEAMS,
   viewOf,
   type Vm,
@@ -28,6 +34,8 @@ const STREAMS_MAX = 12;
 export interface World {
   readonly scene: RightsScene;
   readonly holders: Holder[];
+  /** Those that exist. */
+  readonly teams: Map<Team, { readonly isPrivate: boolean }>;
   credentials: Credential[];
   streams: OpenStream[];
   /** Undefined if there is nothing to choose from. */
@@ -38,13 +46,31 @@ export interface World {
 /** Returns what it has done, or undefined if it does not apply now. */
 type Action = (world: World) => Promise<string | undefined>;
 
-type Grant = Pick<Holder, "role" | "team">;
+type Grant = Omit<Rights, "isPrivate">;
 
 const GRANTS: readonly Grant[] = [
   ...ROLES.map((role) => ({ role, team: undefined })),
   ...TEAMS.map((team) => ({ role: "operator" as const, team })),
   { role: "viewer", team: "blue" },
+  ...TEAMS.map((team) => ({ role: "operator" as const, team, hasOwnScope: true })),
 ];
+
+function possibleGrants({ teams }: World): Grant[] {
+  return GRANTS.filter(({ team, hasOwnScope }) => team === undefined || hasOwnScope || teams.has(team));
+}
+
+/** A scope of its own names only its VMs. */
+function requestFor({ role, team, hasOwnScope }: Grant): object {
+  return hasOwnScope ? { role, scope: { custom: { name: "team", value: team } } } : { role, team };
+}
+
+function rightsFrom({ teams }: World, { role, team, hasOwnScope }: Grant): Rights {
+  return { role, team, hasOwnScope, isPrivate: hasOwnScope || (team && teams.get(team)?.isPrivate) };
+}
+
+function grantText({ role, team, hasOwnScope }: Grant): string {
+  return `${role} of ${hasOwnScope ? "the tag " : ""}${team ?? "all"}`;
+}
 
 function succeeded(answer: Answer): Answer {
   assert.ok(answer.status < 300, JSON.stringify(answer));
@@ -88,30 +114,71 @@ async function logIn(world: World, holder: Holder): Promise<string> {
   return addBearer(world, "session", holder, body.token);
 }
 
-async function grant({ scene }: World, holder: Holder, { role, team }: Grant): Promise<string> {
-  await scene.asRoot("PUT", `/${holder.kind}s/${holder.name}`, {
-    role,
-    ...team ? { team } : { reset_scope: true },
+async function grant(world: World, holder: Holder, given: Grant): Promise<string> {
+  await world.scene.asRoot("PUT", `/${holder.kind}s/${holder.name}`, {
+    ...requestFor(given),
+    reset_scope: true,
   });
-  Object.assign(holder, { role, team });
-  return `${holder.name} is ${role} of ${team ?? "all"}`;
+  Object.assign(holder, rightsFrom(world, given));
+  return `${holder.name} is ${grantText(given)}`;
 }
 
-export async function create(world: World, kind: Holder["kind"], given?: Grant): Promise<string | undefined> {
+/** @param maker who creates a token, instead of root */
+export async function create(
+  world: World,
+  kind: Holder["kind"],
+  given?: Grant,
+  maker?: Credential,
+): Promise<string | undefined> {
   const { scene, holders, pick } = world;
   const name = NAMES.find((name) => !live(world).some((holder) => holder.name === name));
-  const rights = given ?? pick(GRANTS);
-  if (name === undefined || rights === undefined) return undefined;
+  const chosen = given ?? pick(possibleGrants(world));
+  if (name === undefined || chosen === undefined) return undefined;
   const logins = kind === "user" ? await enrolledAccount(scene.sites.hosts.daemon(1), name) : [];
-  const holder: Holder = { kind, name, ...rights, logins };
+  const holder: Holder = { kind, name, ...rightsFrom(world, chosen), logins, maker: maker?.holder };
   holders.push(holder);
-  if (kind === "user") return `${await grant(world, holder, rights)}, with ${await logIn(world, holder)}`;
-  const { token } = await scene.asRoot("POST", "/tokens", {
-    name,
-    ...rights,
-    expires: Date.now() + 86_400_000,
-  });
-  return `${addBearer(world, "text", holder, token)}, ${rights.role} of ${rights.team ?? "all"}`;
+  if (kind === "user") return `${await grant(world, holder, chosen)}, with ${await logIn(world, holder)}`;
+  const request = { name, ...requestFor(chosen), expires: Date.now() + 86_400_000 };
+  const { token } = maker
+    ? succeeded(await scene.send(maker.headers, 1, "POST /tokens", request)).body
+    : await scene.asRoot("POST", "/tokens", request);
+  return `${addBearer(world, "text", holder, token)}, ${grantText(chosen)}`;
+}
+
+/** The newest administrator is preferred, so that chains grow. A browser's login may be too old. */
+async function delegate(world: World, given?: Grant): Promise<string | undefined> {
+  const makers = atHome(world).filter(({ holder, headers }) => holder.role === "admin" && !headers.cookie);
+  const maker = world.pick([...makers.slice(-1), ...makers]);
+  const made = maker && await create(world, "token", given, maker);
+  return made && `${made}, by ${maker?.label}`;
+}
+
+/** Unless they are kept, the tokens that stem from it end too. */
+async function remove(world: World, holder: Holder | undefined, keeps = false): Promise<string | undefined> {
+  if (holder === undefined) return undefined;
+  const keeping = holder.kind === "token" ? "?keep=true" : "?revoke=false";
+  await world.scene.asRoot("DELETE", `/${holder.kind}s/${holder.name}${keeps ? keeping : ""}`);
+  const ended = [holder, ...keeps ? [] : live(world).filter((other) => stemsFrom(other, holder))];
+  for (const one of ended) one.isDeleted = true;
+  return ended.map(({ kind, name }) => `${kind} ${name}`).join(", ");
+}
+
+/** The newest comes first. */
+function makers(world: World): Holder[] {
+  return live(world).filter((holder) => live(world).some((other) => stemsFrom(other, holder))).toReversed();
+}
+
+/** Without adopting, a name can only be reused once no VM has its tag. */
+async function createTeam({ scene, teams }: World, team: Team, adopts: boolean): Promise<string> {
+  const isRefused = !adopts && scene.vms.some((vm) => vm.team === team);
+  const refusal = await scene.tryAsRoot("PUT", `/teams/${team}`, adopts ? { adopt: true } : {});
+  assert.match(refusal, isRefused ? /already have its tag/ : /^$/);
+  if (!isRefused) teams.set(team, { isPrivate: true });
+  return `${team} is ${isRefused ? "refused" : "created"}`;
+}
+
+function missingTeam({ teams, pick }: World): Team | undefined {
+  return pick(TEAMS.filter((team) => !teams.has(team)));
 }
 
 async function openStream(world: World, isScreen: boolean): Promise<string | undefined> {
@@ -140,9 +207,28 @@ function pickVm({ scene, streams, pick }: World): Vm | undefined {
   return pick([...vms, ...streams.flatMap(({ vm }) => vm && vms.includes(vm) ? vm : [])]);
 }
 
+async function handOver(world: World, isConfirmed: boolean): Promise<string | undefined> {
+  const vm = pickVm(world);
+  const team = world.pick([...world.teams.keys()].filter((team) => team !== vm?.team));
+  if (vm === undefined || team === undefined) return undefined;
+  const command = `virtx vm hand-over ${vm.name} --team ${team}`;
+  const root = world.scene.sites.desk(1);
+  if (isConfirmed) {
+    await root.must(`${command} --yes`);
+    vm.team = team;
+  } else assert.match(await root.must(`! ${command} 2>&1`), /--yes/);
+  return `${vm.name} to ${team}`;
+}
+
 export const ACTIONS: Readonly<Record<string, Action>> = {
   createToken: (world) => create(world, "token"),
   createAccount: (world) => create(world, "user"),
+  createScope: (world) => create(world, "token", world.pick(GRANTS.filter(({ hasOwnScope }) => hasOwnScope))),
+  delegate: (world) => delegate(world),
+  delegateAdmin: (world) => delegate(world, { role: "admin", team: undefined }),
+  delete: (world) => remove(world, pickHolder(world)),
+  deleteMaker: (world) => remove(world, world.pick(makers(world))),
+  deleteMakerAndKeep: (world) => remove(world, world.pick(makers(world)), true),
   openScreen: (world) => openStream(world, true),
   openEvents: (world) => openStream(world, false),
 
@@ -198,17 +284,30 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
   async changeRights(world) {
     const holder = pickHolder(world);
     const rights = world.pick(
-      GRANTS.filter(({ role, team }) => role !== holder?.role || team !== holder.team),
+      possibleGrants(world).filter((given) => holder && grantText(given) !== grantText(holder)),
     );
     return holder && rights && await grant(world, holder, rights);
   },
 
-  async delete(world) {
-    const holder = pickHolder(world);
-    if (holder === undefined) return undefined;
-    await world.scene.asRoot("DELETE", `/${holder.kind}s/${holder.name}`);
-    holder.isDeleted = true;
-    return `${holder.kind} ${holder.name}`;
+  async replaceTeam(world) {
+    const team = world.pick([...world.teams.keys()]);
+    if (team === undefined) return undefined;
+    for (const holder of live(world)) {
+      if (holder.team === team && !holder.hasOwnScope && !holder.isDeleted) await remove(world, holder);
+    }
+    await world.scene.asRoot("DELETE", `/teams/${team}`);
+    world.teams.delete(team);
+    return `after its deletion, ${await createTeam(world, team, false)}`;
+  },
+
+  async createTeam(world) {
+    const team = missingTeam(world);
+    return team && await createTeam(world, team, false);
+  },
+
+  async adoptTeam(world) {
+    const team = missingTeam(world);
+    return team && await createTeam(world, team, true);
   },
 
   async disableOrEnable(world) {
@@ -220,14 +319,8 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     return `${verb} ${holder.name}`;
   },
 
-  async handOver(world) {
-    const vm = pickVm(world);
-    const team = world.pick(TEAMS.filter((team) => team !== vm?.team));
-    if (vm === undefined || team === undefined) return undefined;
-    await world.scene.sites.desk(1).must(`virtx vm hand-over ${vm.name} --team ${team} --yes`);
-    vm.team = team;
-    return `${vm.name} to ${team}`;
-  },
+  handOver: (world) => handOver(world, true),
+  handOverUnconfirmed: (world) => handOver(world, false),
 
   async removeTeamTag(world) {
     const vm = pickVm(world);
@@ -237,8 +330,9 @@ export const ACTIONS: Readonly<Record<string, Action>> = {
     return vm.name;
   },
 
-  async raiseQuota({ scene, pick, nextNumber }) {
-    const team = pick(TEAMS);
+  async raiseQuota({ scene, teams, pick, nextNumber }) {
+    const team = pick([...teams.keys()]);
+    if (team === undefined) return undefined;
     await scene.asRoot("PUT", `/teams/${team}`, { scope: { limits: { vms: 10 + nextNumber() } } });
     return team;
   },

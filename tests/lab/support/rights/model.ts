@@ -4,16 +4,24 @@
 export const ROLES = ["viewer", "operator", "admin"] as const;
 export type Role = typeof ROLES[number];
 
-/** Only blue is private. */
 export const TEAMS = ["blue", "green"] as const;
 export type Team = typeof TEAMS[number];
 
+export interface Rights {
+  role: Role;
+  /** The team whose VMs it has. */
+  team: Team | undefined;
+  /** Set if it is no member, but has a scope of its own with that team's tag. */
+  hasOwnScope?: boolean | undefined;
+  isPrivate?: boolean | undefined;
+}
+
 /** A token or an account. A later one of the same name is another holder. */
-export interface Holder {
+export interface Holder extends Rights {
   readonly kind: "token" | "user";
   readonly name: string;
-  role: Role;
-  team: Team | undefined;
+  /** Who has made this token, unless that was root. */
+  readonly maker?: Holder | undefined;
   isDeleted?: boolean;
   isDisabled?: boolean;
   /** An account's unused logins. */
@@ -55,7 +63,7 @@ function isAtLeast(role: Role, other: Role): boolean {
 }
 
 /** Undefined if it opens nothing. */
-export function rightsOf({ holder, visit, hasEnded }: Credential): Pick<Holder, "role" | "team"> | undefined {
+export function rightsOf({ holder, visit, hasEnded }: Credential): Rights | undefined {
   if (hasEnded || holder.isDeleted || holder.isDisabled) return undefined;
   if (visit === undefined) return holder;
   const atHome = rightsOf(visit.origin);
@@ -71,7 +79,17 @@ export function mayOperate(credential: Credential, vm: Vm): boolean {
 }
 
 export function viewOf(credential: Credential): Team | undefined {
-  return rightsOf(credential)?.team === "blue" ? "blue" : undefined;
+  const rights = rightsOf(credential);
+  return rights?.isPrivate ? rights.team : undefined;
+}
+
+export function maySee(credential: Credential, vm: Vm): boolean {
+  return rightsOf(credential) !== undefined && (viewOf(credential) ?? vm.team) === vm.team;
+}
+
+/** Whether a token was made by a holder, or by one of its tokens, also by one that is gone. */
+export function stemsFrom({ maker }: Holder, origin: Holder): boolean {
+  return maker !== undefined && (maker === origin || stemsFrom(maker, origin));
 }
 
 /** Ends the credentials and streams that a step has taken the right from. */

@@ -67,11 +67,12 @@ export class RightsScene implements AsyncDisposable {
     await this.held.disposeAsync();
   }
 
+  /** Blue is private by default, and green is opened. */
   async createTeamsAndVms(): Promise<void> {
     const root = this.sites.desk(1);
     await root.shows("virtx host list -o name", /virt3/);
     for (const team of TEAMS) {
-      await this.asRoot("PUT", `/teams/${team}`, { scope: { private: team === "blue" } });
+      await this.asRoot("PUT", `/teams/${team}`, team === "blue" ? {} : { scope: { private: false } });
     }
     const disks = `--disk /vms/ds/app/root.qcow2,size=1MiB --disk ${DETACHED_DISK},size=1MiB`;
     for (const [name, host, more] of [["app", 1, disks], ["web", 3, "--disk size=1MiB"]] as const) {
@@ -97,6 +98,17 @@ export class RightsScene implements AsyncDisposable {
   /** A request to virt1 that must succeed. */
   async asRoot(method: string, path: string, body?: unknown): Promise<Answer["body"]> {
     return await this.sites.hosts.daemon(1).json(method, path, body);
+  }
+
+  /** A request of root that may be refused. Returns the refusal, or else an empty text. */
+  async tryAsRoot(method: string, path: string, body: unknown): Promise<string> {
+    const response = await this.sites.hosts.daemon(1).fetch(path, {
+      method,
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify(body),
+    });
+    const text = await response.text();
+    return response.ok ? "" : text;
   }
 
   async send(headers: Credential["headers"], host: number, line: string, body?: unknown): Promise<Answer> {

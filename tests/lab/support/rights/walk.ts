@@ -24,9 +24,25 @@ const ENDED_KEPT = 3;
 
 /**
  * Every walk begins with these, each with its first choice, so that even a short one takes a right from a
- * console, a detached disk, a visit and a request through the hung host.
+ * console, a detached disk, a visit and a request through the hung host. It also ends a chain of tokens
+ * past a link that is gone, and reuses the names of a token and a team.
  */
-const OPENING = ["visit", "openScreen", "openEvents", "handOver", "hangOrRecover", "delete", "hangOrRecover"];
+const OPENING = [
+  "visit",
+  "openScreen",
+  "openEvents",
+  "handOverUnconfirmed",
+  "handOver",
+  "delegateAdmin",
+  "delegate",
+  "deleteMakerAndKeep",
+  "createScope",
+  "hangOrRecover",
+  "delete",
+  "hangOrRecover",
+  "replaceTeam",
+  "adoptTeam",
+];
 
 export interface WalkOptions {
   readonly seed: number;
@@ -44,6 +60,7 @@ export async function walkOverRights({ seed, steps }: WalkOptions): Promise<Map<
   const world: World = {
     scene,
     holders: [],
+    teams: new Map([["blue", { isPrivate: true }], ["green", { isPrivate: false }]]),
     credentials: [],
     streams: [],
     pick: (items) => items[step < OPENING.length ? 0 : Math.floor(random() * items.length)],
