@@ -18,7 +18,7 @@ const MOST = 1.1;
 const CPU_MOST = 1.05;
 const THIN = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 1_024 };
 
-/** Creates, updates, starts and deletes VMs by the API, in turns with the previous release on its own host. */
+/** Takes VMs through their life by the API, in turns with the previous release on its own host. */
 const bench: Bench = async ({ skip }) => {
   if (Deno.uid() !== 0 || !await isBuilt()) {
     skip("changes of definitions", "it needs root, and deno task build first");

@@ -41,7 +41,7 @@ export async function run(context: Context): Promise<ExitCode> {
   const tell = warningOfUnknown(context);
   // For a health check, problems that cannot be read are not "none".
   let areProblemsUnknown = false;
-  const tellOfProblems: TellUnknown = (what, reason) => {
+  const reportUnknownProblems: TellUnknown = (what, reason) => {
     areProblemsUnknown = true;
     tell(what, reason);
   };
@@ -54,7 +54,7 @@ export async function run(context: Context): Promise<ExitCode> {
     hostSettingsIfKnown(cluster, tell),
     hostStatusesIfKnown(cluster, tell),
     ifAnswered(cluster.call("POST /placement/plan", { body: { loseany: 1 }, timeoutMs: PLAN_MS })),
-    ifKnown(orTell(cluster.call("GET /problems"), "the problems", tellOfProblems)),
+    ifKnown(orTell(cluster.call("GET /problems"), "the problems", reportUnknownProblems)),
   ]);
   const active = hosts.filter(({ cstate }) => cstate === HostState.active);
   const [first] = active;
