@@ -33,6 +33,7 @@ const EXCEPTIONS: Readonly<Record<string, RegExp>> = {
   "they are for a Proxmox node": /--(getsize|printf|onboot)/g,
   "they are for a guest": /dracut --force --no-hostonly/g,
   "they end a mail": /(?<=To pause a reminder, run )virtx problem mute|(?<=For each VM, see )virtx report/g,
+  "forms accept the losses that they show": /(?<=To accept that, add )--yes/g,
   "they answer requests that no form makes": /--(fold|writer|pair)\b/g,
 };
 

@@ -15,8 +15,8 @@ export async function teamScene(options?: SecuredDaemonOptions) {
       const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json", ...more };
       return fetch(host.url + path, { client, method, headers, body: JSON.stringify(body) });
     };
-    const send = async (line: string, body?: unknown) => {
-      const response = await open(line, body);
+    const send = async (line: string, body?: unknown, more?: Record<string, string>) => {
+      const response = await open(line, body, more);
       const { status, headers } = response;
       return {
         status,
@@ -24,8 +24,8 @@ export async function teamScene(options?: SecuredDaemonOptions) {
         headers: `${headers.get("warning")} ${headers.get("link")}`,
       };
     };
-    const does = async (line: string, body?: unknown) => {
-      const { status, text } = await send(line, body);
+    const does = async (line: string, body?: unknown, more?: Record<string, string>) => {
+      const { status, text } = await send(line, body, more);
       assert.ok(status < 300, `${line}: ${text}`);
       return JSON.parse(text || "null");
     };

@@ -86,9 +86,12 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "features/backups/server/restic/past_repository.ts": [1, "its own copy of a CA certificate"],
   "features/backups/server/restic/restic.ts": [2, "its own key files"],
   "features/backups/server/restic/staging.ts": [
-    4,
-    "its own downloads and mark; a verified copy replaces the same, damaged backup",
+    5,
+    "its own downloads and mark; a verified copy replaces the same, damaged backup with its TPM state",
   ],
+  "features/backups/server/restic/opened_states.ts": [2, "its own temporary file"],
+  "storage/backups/salvaged_disks.ts": [2, "a new file in its work directory"],
+  "storage/backups/tpm_files.ts": [3, "a copy of a backup that has not reached its place yet"],
   "storage/trash.ts": [
     7,
     "second names, a copy that joins its entry, and entries that are expired or emptied",

@@ -223,7 +223,7 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     const batch = { route: "POST /vms/{uuid}/tags", body: { remove: ["env"] }, items: [{ uuid: shop }] };
     const answers = [
       await blue.send("POST /batches?dry_run=true", batch),
-      { text: await (await blue.open("POST /batches", batch, ACCEPT)).text() },
+      await blue.send("POST /batches", batch, ACCEPT),
       await blue.send("POST /vms?dry_run=true", defined("azure", [BLUE, PROD])),
       await blue.send("GET /operations"),
     ];

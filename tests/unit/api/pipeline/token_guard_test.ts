@@ -101,7 +101,11 @@ function defined(name: string, ...disks: readonly Disk[]): { readonly vmdef: Vmd
 function userOf(url: string, client: Deno.HttpClient, token: string) {
   const send = async (line: string, body?: unknown) => {
     const [method = "", path] = line.split(" ");
-    const headers = { "authorization": `Bearer ${token}`, "content-type": "application/json" };
+    const headers = {
+      "authorization": `Bearer ${token}`,
+      "content-type": "application/json",
+      "prefer": "accept-losses",
+    };
     const response = await fetch(url + path, { client, method, headers, body: JSON.stringify(body) });
     return { status: response.status, text: await response.text() };
   };

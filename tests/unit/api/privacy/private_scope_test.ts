@@ -259,6 +259,7 @@ Deno.test("a private scope shows nothing of other teams' VMs", async (t) => {
     await admin.does(
       `PUT /vms/${given}`,
       defined("crimson-now", { osdisk: disk("/vms/ds/azure3.qcow2"), custom: [RED] }),
+      { prefer: "accept-losses" },
     );
     const deleted: string = await blue.does("POST /vms", defined("azure4"));
     await admin.does(`DELETE /vms/${deleted}`);
