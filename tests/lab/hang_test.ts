@@ -118,15 +118,16 @@ Deno.test("guests that hang cost others nothing, are told at /readyz, and powere
   await step(
     "each is told at /readyz, which stays ready; what is known of it is told at once",
     async () => {
-      // A request is refused if the healthy VM took one of the last places just then. Its guest only counts
-      // as hung once a call waits for it.
-      for (const [at, request] of begun.entries()) {
-        if (await settlesWithin(0, request) && /cannot wait for another/.test((await request).message)) {
-          begun[at] = beginPause(daemon, others[at] ?? "");
-        }
-      }
       const hung = await until("twelve to be told", async () => {
         const told = await degraded(daemon);
+        // A request is refused if the healthy VM took one of the last places just then. Its guest only counts
+        // as hung once a call waits for it. Under load, the refusal can come late.
+        for (const [at, request] of begun.entries()) {
+          if (await settlesWithin(0, request) && /cannot wait for another/.test((await request).message)) {
+            begun[at] = beginPause(daemon, others[at] ?? "");
+            return undefined;
+          }
+        }
         return told.length === 12 ? told : undefined;
       }, PATIENCE_MS);
       for (const reason of hung) assert.match(reason, /^libvirt does not answer about VM "idle"/);
