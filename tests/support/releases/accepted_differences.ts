@@ -23,16 +23,24 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
   session: [
     "virtx vm get web1 --runstate -o wide: exits with 64 instead of 0",
     "virtx audit --vm db1 -o json: lacks $[].parameters.pool: string", // the request names no pool
+    "virtx firewall get web -o json: lacks $.status.nics[].state = open", // its step is a managed network
+    "virtx vm delete wiki --storage --yes -o json: lacks $[].trashuntil: string", // its step is --now
     // A copy that only lacks a disk with skip-backup is complete.
     ...[".kind: string", ".lacks: array", ".lacks[]: string", ".place: string", ".taken: string", ": object"]
       .map((fact) => `virtx report -o json: lacks $.vms[].newest.incomplete${fact}`),
     "virtx notify get pulse -o json: lacks $.except[]: string", // a heartbeat no longer has the filler "*"
-    "virtx vm delete wiki --storage --yes -o json: lacks $[].trashuntil: string", // its step is --now
     "virtxd uninstall --downgrade 0.6.0 --dry-run: exits with 64 instead of 1",
   ],
   sites: [],
   day: [],
-  teams: [],
+  // No NIC is open by mistake any more, so none has that remedy.
+  teams: [
+    ...[".args: array", ".args[]: string", ".index: number", ".text: string", ".uuid: string", ": object"]
+      .map((fact) => `problem_fields.commands[]${fact}`),
+    "state = open",
+  ].map((fact) =>
+    `VIRTX_CONFIG=$PWD/green/config.toml virtx firewall get web -o json: lacks $.status.nics[].${fact}`
+  ),
   effects: [
     "virtx vm start abig --host virt1 -o json: exits with 5 instead of 1", // it is refused before QEMU fails
     // The first limit of a running disk waits for the next start, so no problem asks for a restart either.
@@ -61,6 +69,8 @@ const UPGRADE_STEPS: readonly (readonly [RegExp, string])[] = [
   ],
   [/--role operator (?=.*--private )(?!.*--net )/, "$&--net any --firewall any "],
   [/team (set|create) \S+ (?!.*--(private|net) )/, "$&--no-private --net any --firewall any "],
+  [/--net network=lan --custom team=blue/, "--net lan --custom team=blue"], // the managed network of that name
+  [/vm update blue2 --net bridge=br0/, "$& --custom virtx.unfiltered=br0"],
   [/vm tag \S+ --remove role/, "$& --yes"],
   [/vm delete wiki --storage/, "$& --now"], // its kept disk has a snapshot
 ];

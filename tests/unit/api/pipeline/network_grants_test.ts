@@ -181,7 +181,8 @@ Deno.test("a team uses what it is granted", async (t) => {
     const set = [{ name: "role", value: "ops" }];
     const why = /the firewall group of tag role=ops is not given/;
     await refused("POST /vms", { vmdef: { ...vmdef, custom: set } }, why, teal);
-    const tagging = `POST /vms/${await teal.does("POST /vms", { vmdef })}/tags`;
+    const custom = [{ name: "virtx.unfiltered", value: "default" }];
+    const tagging = `POST /vms/${await teal.does("POST /vms", { vmdef: { ...vmdef, custom } })}/tags`;
     await refused(tagging, { set }, why, teal);
     await teal.does(tagging, { set: [{ name: "role", value: "app" }] });
     await admin.does(tagging, { set });

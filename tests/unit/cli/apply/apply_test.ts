@@ -200,7 +200,7 @@ Deno.test("apply and export", async (t) => {
     await virtx("export --kind replication --profile watch", 77);
     const { stdout, stderr } = await virtx("export --profile watch");
     assert.match(stdout, /name: mine/);
-    assert.match(stderr, /only administrators see them: replication.*replication-selector/);
+    assert.match(stderr, /only administrators see them: team, replication.*replication-selector/);
 
     await signIn("here", `operator --host ${await names("host list")}`);
     const pruned = await apply(files, "--profile here --prune --dry-run", 2);
