@@ -1,6 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 const UUID = "6ba7b810-9dad-41d1-80b4-00c04fd430c8";
 
+export const OTHER_EXTENSIONS: readonly string[] = ["a", "a.vmdk", "a.raw.sh", "a.raw ", "RAW.RAW"].map((
+  name,
+) => `/vms/ds/${name}`);
+
 /** Paths that no disk may have: they lead out of /vms/ds, to virtxd's own files, or to none that it knows. */
 export const HOSTILE_PATHS: readonly string[] = [
   // out of the directory
@@ -65,12 +69,8 @@ export const HOSTILE_PATHS: readonly string[] = [
   "/vms/ds/a\x7f.raw",
   `/vms/ds/${"a".repeat(252)}.raw`,
   // no images, by their names
-  "/vms/ds/a",
   "/vms/ds/.raw",
-  "/vms/ds/a.vmdk",
-  "/vms/ds/a.raw.sh",
-  "/vms/ds/a.raw ",
-  "/vms/ds/RAW.RAW",
+  ...OTHER_EXTENSIONS,
   // virtxd's own
   `/vms/ds/ci/${UUID}/seed.iso`,
   "/vms/ds/ci/a.raw",

@@ -6,7 +6,7 @@ import { PosixError } from "../../../lib/posix/errno.ts";
 import { settlesWithin } from "../../../lib/std/timeout.ts";
 import type { Storage } from "../../../lib/storage/host/storage.ts";
 import { until } from "../../../scripts/lab/until.ts";
-import { HOSTILE_PATHS } from "../../support/hostile/hostile_paths.ts";
+import { HOSTILE_PATHS, OTHER_EXTENSIONS } from "../../support/hostile/hostile_paths.ts";
 import { localTree } from "../../support/local_tree.ts";
 import { LoopDevice, SmallFileSystem } from "../../support/loop_device.ts";
 import { DEVICES, fakeDevices } from "../../support/fake_devices.ts";
@@ -249,6 +249,12 @@ Deno.test("no path leads out of /vms/ds: not by dots, nor protocols, nor a symbo
     const disk = diskAt(path);
     await assert.rejects(storage.disks.plan(disk, "tag"), { kind: "invalid" }, path);
     await assert.rejects(storage.disks.inspect(disk), { kind: "invalid" }, path);
+    // The trash takes other tools' overlays, whatever their extension.
+    if (OTHER_EXTENSIONS.includes(path)) assert.equal(await storage.disks.mark(path), undefined);
+    else await assert.rejects(storage.disks.mark(path), { kind: "invalid" }, path);
+  }
+  await assert.rejects(storage.disks.mark("/vms/ds/link/a.snap1"), { kind: "storage" });
+  for (const path of ["/vms/ds/../a", "/vms/ds/ci/a", "/vms/ds/.virtxd/a"]) {
     await assert.rejects(storage.disks.mark(path), { kind: "invalid" }, path);
   }
   for (const path of ["/vms/ds/link/a.raw", "/vms/ds/sub/link/a.raw"]) {
