@@ -44,7 +44,11 @@ Deno.test("uninstall names what is in the way, and returns a single host to plai
       "VMs on managed networks": ["my db"],
       "The only copy of the cluster's CA": ["virt1"],
     });
-    assert.deepEqual(warning, { "VMs with snapshots": ["web1"], "VMs that start at boot": ["my db"] });
+    assert.deepEqual(warning, {
+      "VMs with snapshots": ["web1"],
+      "VMs that start at boot": ["my db"],
+      "VMs with TPM state in backups on /vms": ["web1"],
+    });
     assert.deepEqual(trace["Dirty bitmaps and RBD snapshots of backups"], ["my db", "web1"]);
     const { code, stdout } = await host.run(["virtxd", "uninstall", "--yes"]);
     assert.equal(code, 1);

@@ -72,7 +72,7 @@ Deno.test("a VM's owner owns all of its data", async (t) => {
         ...defined("app", cd, fresh("data"), kept),
         deletestorage: true,
       });
-      await former.does(`PUT /vms/${app}`, defined("app", cd));
+      await former.does(`PUT /vms/${app}`, defined("app", cd), { prefer: "accept-losses" });
       backup = (await former.does(`POST /vms/${app}/backups`)).name;
       const preview = await virtx("vm hand-over app --team new --yes");
       assert.match(preview, /also gets the detached disks of VM app: \S+data.qcow2, \S+kept.qcow2/);
