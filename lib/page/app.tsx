@@ -2,8 +2,7 @@
 import type { ComponentChildren, FunctionComponent } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import { messageOf, request } from "./live/api.ts";
-import { go, place } from "./live/location.ts";
-import { isLoginTab } from "./live/login_tab.ts";
+import { go, isLoginTab, place } from "./live/location.ts";
 import { useObserved } from "./live/observable.ts";
 import { cluster, clusterChange, reconnect } from "./live/store.ts";
 import { Empty, Heading, Note, type Parent } from "./parts/basics.tsx";

@@ -2,7 +2,6 @@
 import { render } from "preact";
 import { App } from "./app.tsx";
 import { followLinks } from "./live/location.ts";
-import { followLogins } from "./live/login_tab.ts";
 import { connect } from "./live/store.ts";
 import { TEAMS_WEB } from "../features/teams/web/index.ts";
 import { ACCOUNTS_WEB } from "../features/accounts/web/index.ts";
@@ -44,5 +43,4 @@ const FEATURES: readonly WebFeature[] = [
 
 connect();
 followLinks();
-followLogins();
 render(<App features={FEATURES} />, document.body);

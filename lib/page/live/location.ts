@@ -4,6 +4,14 @@ import { Observable } from "./observable.ts";
 /** The URL of the tab. It has all that is needed to show the same view to somebody else. */
 export const place = new Observable(new URL(location.href));
 
+/** Marks a tab that a form has opened for a new login, also across a visit to the identity provider. */
+export const SIGN_IN = "sign-in";
+export const isOpenedForLogin: boolean = Boolean(
+  parameter(SIGN_IN) || parameter("state") && sessionStorage[SIGN_IN],
+);
+/** Whether this tab shows the login, although the browser has a session. So does a link of `virtx ui`. */
+export const isLoginTab = new Observable(isOpenedForLogin || location.hash.startsWith("#login="));
+
 /** Consoles are documents of their own, because the terminal needs another security policy. */
 const CONSOLE = /\/(screen|serial)$/;
 
