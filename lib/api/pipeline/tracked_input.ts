@@ -59,6 +59,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   const { headers, url } = request;
   const isForwarded = hostHeader(exchange, HEADERS.loop) !== null;
   const precondition = readIfMatch(headers);
+  const preference = readPreference(headers);
   return {
     ...parsed,
     principal: exchange.principal,
@@ -67,7 +68,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
     backupQuotaMiB: backupQuotaOf(exchange),
     client: exchange.connection.client(),
     precondition,
-    consent: consentOf(headers),
+    consent: consentOf(preference, headers),
     guardOf: (kind) => editGuard(kind, precondition, exchange),
     ticket: {
       op: exchange.operation ?? "",
@@ -76,7 +77,7 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
       request: { url },
       wantedId: (isForwarded ? hostHeader(exchange, HEADERS.operation) : null) ?? undefined,
       newVm: newVmOf(exchange),
-      preference: readPreference(headers),
+      preference,
       checkRight: exchange.checkRight,
       idempotency: idempotencyOf({ request, exchange, bytes }),
       begun: (id) => void (exchange.tracked = id),
@@ -84,8 +85,8 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   };
 }
 
-function consentOf(headers: Headers): Consent {
-  if (readPreference(headers).acceptsLosses) return "all";
+function consentOf({ acceptsLosses }: Preference, headers: Headers): Consent {
+  if (acceptsLosses) return "all";
   // An ETag shows that the caller has read the present definition. "*" does not.
   return headers.get("if-match")?.includes('"') ? "removals" : "none";
 }

@@ -151,7 +151,7 @@ export class Restores {
     await using salvage = await this.#salvage(planned, request, control);
     const run = async (): Promise<ChangeOutcome & Pick<RestoreVerdict, "disks">> => {
       const outcome = await vms.update(uuid, update, control, precondition);
-      tellNotes(planned, request, control, salvage?.losses);
+      reportNotes(planned, request, control, salvage?.losses);
       return { ...outcome, disks: diskSteps(planned.vmdef, planned.source.backup) };
     };
     if (!request.live && !request.restart) return await run();
@@ -201,7 +201,7 @@ export class Restores {
       requireAccepted(planned, request);
       await using salvage = await this.#salvage(planned, request, control);
       await vms.create(creation, uuid, control);
-      tellNotes(planned, request, control, salvage?.losses);
+      reportNotes(planned, request, control, salvage?.losses);
       return uuid;
     };
     const start = request.start || request.live ? { cloud_init: [] } : undefined;
@@ -378,7 +378,7 @@ function newNotes({ notes }: RestorePlan, { plan }: RestoreRequest): readonly st
   return plan === undefined ? notes : [];
 }
 
-function tellNotes(
+function reportNotes(
   planned: RestorePlan,
   request: RestoreRequest,
   control: OperationControl,
