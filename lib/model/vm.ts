@@ -650,3 +650,8 @@ export function vcpus(cpu: Cpudef): number {
 export function isTag({ name }: Pick<CustomField, "name">): boolean {
   return !name.startsWith("virtx.");
 }
+
+/** Custom fields as NAME=VALUE, the form in which firewall groups select them. */
+export function tagsIn(custom: readonly CustomField[]): readonly string[] {
+  return custom.map(({ name, value }) => `${name}=${value}`);
+}

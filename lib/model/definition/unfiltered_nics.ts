@@ -2,7 +2,7 @@
 /** Firewall groups select VMs by tag, but only filter NICs on managed networks. This finds the others. */
 import { networkOf } from "../network.ts";
 import { labelsIn } from "../placement_rules.ts";
-import type { CustomField, Net, Vmdef } from "../vm.ts";
+import { type CustomField, type Net, tagsIn, type Vmdef } from "../vm.ts";
 
 /** The custom field that lists the bridges and libvirt networks on which a VM is unfiltered on purpose. */
 export const UNFILTERED_FIELD = "virtx.unfiltered";
@@ -36,8 +36,10 @@ function newlyUnfiltered(def: Wiring, old: Wiring | undefined): readonly Unfilte
     return nics.filter(isBeside).length > former.length &&
       !former.some(({ mac }) => mac !== "" && mac === net.mac);
   });
-  const formerTags = old ? tagsOf(old) : [];
-  return tagsOf(def).flatMap((tag) => (formerTags.includes(tag) ? added : nics).map((net) => ({ net, tag })));
+  const formerTags = old ? tagsIn(old.custom) : [];
+  return tagsIn(def.custom).flatMap((tag) =>
+    (formerTags.includes(tag) ? added : nics).map((net) => ({ net, tag }))
+  );
 }
 
 /**
@@ -52,8 +54,4 @@ export async function escapingNics(
   const candidates = newlyUnfiltered(def, old);
   const selected = candidates.length > 0 ? await groupTags() : undefined;
   return def.nets.flatMap((net) => candidates.find((one) => one.net === net && selected?.has(one.tag)) ?? []);
-}
-
-function tagsOf({ custom }: Wiring): readonly string[] {
-  return custom.map(({ name, value }) => `${name}=${value}`);
 }

@@ -2,6 +2,7 @@
 import * as z from "zod";
 import { VirtxError } from "../../../model/error.ts";
 import { type MessageLike, msg, safe } from "../../../model/message.ts";
+import { tagsIn } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import { given } from "../../../std/given.ts";
 import { isSameData } from "../../../std/json.ts";
@@ -20,7 +21,6 @@ import { allRules, peersOf, type Rule, ruleKey } from "../model/rules.ts";
 import { requireFilterable } from "./escaping_vms.ts";
 import { Forwards } from "./forwards.ts";
 import { Inspection } from "./inspection.ts";
-import { tagsIn } from "./membership.ts";
 import { requireUnreferenced, whyUnresolved } from "./references.ts";
 import { type AskHosts, type Change, existing, Rollout, summary } from "./rollout.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";

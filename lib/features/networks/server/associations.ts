@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { managedNic } from "../../../host/nics.ts";
 import { orRefusal, VirtxError } from "../../../model/error.ts";
-import type { Vmdef } from "../../../model/vm.ts";
+import { tagsIn, type Vmdef } from "../../../model/vm.ts";
 import { objectsOf } from "../../../vm/associations/providers.ts";
 import type { AssociationProvider } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
@@ -35,7 +35,7 @@ function groupsOf(networks: Networks): AssociationProvider {
     async list({ def }, freshness) {
       const nics = nicsOf(def);
       if (nics.length === 0) return [];
-      const { originsOf, tagsIn } = await import("./membership.ts");
+      const { originsOf } = await import("./membership.ts");
       const all = await objectsOf(networks.objects.networks, freshness);
       const groups = await objectsOf(networks.objects.firewalls.stored, freshness);
       const names = nics.flatMap(({ network, firewall }) => [

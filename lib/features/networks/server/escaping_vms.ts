@@ -3,10 +3,11 @@ import { showDomain } from "../../../domain_xml/show.ts";
 import { openNics, UNFILTERED_FIELD } from "../../../model/definition/unfiltered_nics.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { mention, type MessageLike, msg, safe } from "../../../model/message.ts";
+import { tagsIn } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import { listed } from "../../../std/listed.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
-import { type TaggedGroup, tagsIn } from "./membership.ts";
+import type { TaggedGroup } from "./membership.ts";
 import type { HostNetworksOptions } from "./options.ts";
 
 /**

@@ -21,13 +21,14 @@ import { Address, type Forward, ListenerSchema, type Network } from "../schema/n
 import { type Addresses, forwardTarget } from "./addresses.ts";
 import type { HostNetworksOptions } from "./options.ts";
 import { CLUSTER_SERVICES } from "./host_services.ts";
-import { originsOf, tagsIn } from "./membership.ts";
+import { originsOf } from "./membership.ts";
 import { type Change, existing, type Rollout } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
 import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 import { allWarnings, mention, Message, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 import { coded } from "../../../model/message_codes.ts";
+import { tagsIn } from "../../../model/vm.ts";
 
 /** Each port of a range that maps to other ports is an element in nftables. */
 const SHIFTED_PORTS_MAX = 1_024;

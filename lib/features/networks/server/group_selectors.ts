@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Which firewall groups the VMs of the cluster have before and after an edit of a group or network. */
+import { tagsIn } from "../../../model/vm.ts";
 import { managedNicsIn } from "../../../host/nics.ts";
 import { isSameData } from "../../../std/json.ts";
 import { objectsAround } from "../../../vm/associations/providers.ts";
 import type { ObjectEdit, VmSelector } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import type { Network } from "../schema/networks.ts";
-import { type TaggedGroup, tagsIn } from "./membership.ts";
+import type { TaggedGroup } from "./membership.ts";
 import type { Networks } from "./networks.ts";
 import { NETWORKS } from "./objects.ts";
 

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { GROUP_NAME } from "../../../model/network.ts";
-import type { CustomField } from "../../../model/vm.ts";
+import { type CustomField, tagsIn } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import type { Forward, Network } from "../schema/networks.ts";
-import { originsOf, type PeerView, resolvePeers, tagsIn } from "./membership.ts";
+import { originsOf, type PeerView, resolvePeers } from "./membership.ts";
 import { peersOf } from "../model/rules.ts";
 import { forwardTarget, macOf } from "./addresses.ts";
 import type { Plan, Port } from "./plan.ts";

@@ -21,13 +21,14 @@ import type { Addresses } from "./addresses.ts";
 import { type Connection, type End, explain, type Service } from "./explain.ts";
 import { ServicesSchema } from "./forwards.ts";
 import type { HostNetworksOptions } from "./options.ts";
-import { originsOf, type TaggedGroup, tagsIn } from "./membership.ts";
+import { originsOf, type TaggedGroup } from "./membership.ts";
 import { countedRule, portOf } from "./nic_states.ts";
 import { type Enforced, EnforcedSchema, indexesOf } from "./plan.ts";
 import { type Rollout, summary } from "./rollout.ts";
 import { Precedence } from "../model/shadowing.ts";
 import { quoteIfNeeded } from "../../../std/quote.ts";
 import { coded } from "../../../model/message_codes.ts";
+import { tagsIn } from "../../../model/vm.ts";
 
 const NicsSchema = z.object({ nics: z.array(NicStateSchema), counters: EnforcedSchema.shape.counters });
 const VmSchema = z.object({ nics: z.array(NicStateSchema), enforced: EnforcedSchema.optional() });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Which NICs have a firewall group, and which addresses a named peer stands for. */
-import type { CustomField } from "../../../model/vm.ts";
+import { type CustomField, tagsIn } from "../../../model/vm.ts";
 import { subnetsOf } from "../model/addresses.ts";
 import { namedPeer } from "../schema/rule_terms.ts";
 import type { AddressSet, Firewall, Network } from "../schema/networks.ts";
@@ -18,10 +18,6 @@ export interface PeerView {
   readonly vmOf: (
     uuid: string,
   ) => { readonly name: string; readonly custom: readonly CustomField[] } | undefined;
-}
-
-export function tagsIn(custom: readonly CustomField[]): readonly string[] {
-  return custom.map(({ name, value }) => `${name}=${value}`);
 }
 
 /** A NIC's groups, each with the reason for it. @param named those that the NIC itself names */

@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { tagsIn } from "../../../model/vm.ts";
 import { peersOf } from "../model/rules.ts";
 import { namedPeer } from "../schema/rule_terms.ts";
 import type { NetworkObjects } from "./options.ts";
 import type { Tenant } from "./host_plan.ts";
-import { originsOf, tagsIn } from "./membership.ts";
+import { originsOf } from "./membership.ts";
 
 /**
  * Reads the objects that a VM depends on, and those that are new to this host, so that a start costs the same

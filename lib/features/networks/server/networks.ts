@@ -5,7 +5,7 @@ import type { Mode } from "../../../model/dry_run.ts";
 import { VirtxError } from "../../../model/error.ts";
 import type { MessageLike } from "../../../model/message.ts";
 import { type Assignment, networkOf, type Weakening } from "../../../model/network.ts";
-import type { CustomField, Vmdef } from "../../../model/vm.ts";
+import { type CustomField, tagsIn, type Vmdef } from "../../../model/vm.ts";
 import type { ManagedNetworks } from "../../../vm/interfaces/hooks.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
 import { inBackground } from "../../../std/background.ts";
@@ -108,7 +108,7 @@ export class Networks implements ManagedNetworks, NetworkPermissions, AsyncDispo
   }
 
   async firewallsByTag(tags: readonly CustomField[]): Promise<ReadonlyMap<string, string>> {
-    const { originsOf, tagsIn } = await import("./membership.ts");
+    const { originsOf } = await import("./membership.ts");
     const groups = await this.o.firewalls.all(() => undefined);
     return originsOf([], undefined, tagsIn(tags), [...groups.values()]);
   }

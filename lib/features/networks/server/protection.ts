@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Compares what protects a VM in two clusters: by what the rules allow, not by the names of groups. */
 import { networkOf, type Weakening, WEAKENING_PREFIX } from "../../../model/network.ts";
-import type { Net, Vmdef } from "../../../model/vm.ts";
+import { type Net, tagsIn, type Vmdef } from "../../../model/vm.ts";
 import { byName } from "../../../std/by_name.ts";
 import { given } from "../../../std/given.ts";
 import { listed } from "../../../std/listed.ts";
@@ -12,7 +12,7 @@ import type { Rule } from "../model/rules.ts";
 import type { AddressSet, Firewall, Network } from "../schema/networks.ts";
 import { type Filter, type NicProtection, ProtectionSchema } from "../schema/protection.ts";
 import { type Direction, DIRECTIONS, namedPeer } from "../schema/rule_terms.ts";
-import { originsOf, resolvePeers, tagsIn } from "./membership.ts";
+import { originsOf, resolvePeers } from "./membership.ts";
 import { policyOf, remotesOf } from "./policy.ts";
 
 /** The filters are sent with the definition, whose size is limited. */

@@ -3,8 +3,8 @@ import { managedNicsIn } from "../../../host/nics.ts";
 import { mayUseNetwork } from "../../../model/access/network_grant.ts";
 import type { User } from "../../../model/access/principal.ts";
 import { isInScope } from "../../../model/access/vm_scope.ts";
+import { tagsIn } from "../../../model/vm.ts";
 import type { ManagedNic } from "../../../wire/nics.ts";
-import { tagsIn } from "./membership.ts";
 import type { HostNetworksOptions } from "./options.ts";
 
 /** See NetworkPermissions.visibleTo. */
