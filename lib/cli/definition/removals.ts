@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What a definition file takes away from a VM by leaving it out. */
-import { DiskDevice } from "../../model/enums.ts";
-import { matchDisks, matchNets } from "../../model/definition/same_devices.ts";
+import { matchDisks, matchNets, removedDisks } from "../../model/definition/same_devices.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { keysOfNet, namesOfDisk, namesOfNet } from "./device_names.ts";
 import type { DefinitionFlags } from "./flags.ts";
@@ -20,8 +19,7 @@ export function unnamedRemovals(old: Vmdef, def: Vmdef, flags: DefinitionFlags):
   const losesData = allDisks(def).some((disk, at) =>
     diskAt[at] === -1 && ownsStorage(disk) && disk.size > 0 && (disk.source ?? disk.backup) === undefined
   );
-  const disks = allDisks(old).filter((disk, at) =>
-    !diskAt.includes(at) && disk.path !== "" && disk.device !== DiskDevice.cdrom &&
+  const disks = removedDisks(allDisks(old), allDisks(def)).filter((disk) =>
     !flags.removeDisk?.some((name) => namesOfDisk(disk).includes(name))
   );
   const nets = old.nets.filter((net, at) =>

@@ -30,6 +30,14 @@ export function matchDisks(old: readonly Disk[], wanted: readonly Disk[]): numbe
   ]);
 }
 
+/** The old disks that hold data, and have no place among the new ones. A disk that moves is not removed. */
+export function removedDisks(old: readonly Disk[], wanted: readonly Disk[]): readonly Disk[] {
+  const staying = matchDisks(old, wanted);
+  return old.filter(({ path, device }, at) =>
+    !staying.includes(at) && path !== "" && device !== DiskDevice.cdrom
+  );
+}
+
 /**
  * Finds the old interface for each new one; -1 if there is none. They match by a key, otherwise by their
  * properties, otherwise by position; then the interface gets another address or network. An interface that

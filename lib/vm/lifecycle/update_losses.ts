@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What an update would take from a VM, although its caller has not agreed to that. */
-import { matchDisks } from "../../model/definition/same_devices.ts";
+import { removedDisks } from "../../model/definition/same_devices.ts";
 import { type Effect, lackedProtections } from "../../model/effect.ts";
-import { DiskDevice } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { joined, mention, type Message, type MessageLike, msg, safe } from "../../model/message.ts";
 import { backupRuleOf } from "../../model/storage/backup.ts";
@@ -41,7 +40,7 @@ export function requireNoLosses(losses: readonly Message[], what: MessageLike): 
 /** What an old definition removes. Settings need no check: those that it does not mention are kept. */
 function omissions(update: PlannedUpdate, deletesStorage: boolean): readonly Message[] {
   const { old, def, effects } = update;
-  const disks = deletesStorage ? [] : removedDisks(update);
+  const disks = deletesStorage ? [] : removedPaths(update);
   const losesSchedule = backupRuleOf(old.custom) !== undefined && backupRuleOf(def.custom) === undefined;
   const losesTeam = effects.some(({ change, kind }) => change === "loses" && kind === "team");
   return [
@@ -54,7 +53,7 @@ function omissions(update: PlannedUpdate, deletesStorage: boolean): readonly Mes
 /** What no definition shows. */
 function consequences(update: PlannedUpdate): readonly Message[] {
   const { old, def, deleted, effects } = update;
-  const volumes = removedDisks(update).filter((path) => deleted.includes(path) && supports(path, "destroy"));
+  const volumes = removedPaths(update).filter((path) => deleted.includes(path) && supports(path, "destroy"));
   // Otherwise the request itself has removed a NIC or its groups.
   const isSelectedAnew = old.name !== def.name || !isSameData(old.custom, def.custom);
   const protections = isSelectedAnew ? lackedProtections(effects) : [];
@@ -66,10 +65,6 @@ function consequences(update: PlannedUpdate): readonly Message[] {
   ];
 }
 
-/** A disk that moves is not among them. */
-function removedDisks({ old, def }: PlannedUpdate): readonly string[] {
-  const staying = matchDisks(allDisks(old), allDisks(def));
-  return allDisks(old)
-    .filter(({ path, device }, at) => !staying.includes(at) && path !== "" && device !== DiskDevice.cdrom)
-    .map(({ path }) => path);
+function removedPaths({ old, def }: PlannedUpdate): readonly string[] {
+  return removedDisks(allDisks(old), allDisks(def)).map(({ path }) => path);
 }
