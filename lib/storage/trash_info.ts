@@ -65,6 +65,8 @@ const TrashInfo = z.object({
   xml: z.string().optional(),
   /** Whether apply has pruned that VM. Versions up to 0.4.0 did not record it. */
   pruned: z.boolean().optional(),
+  /** Whether a NIC of that VM escaped the firewall groups that selected it. 0.7.0 did not record it. */
+  wasUnfiltered: z.boolean().optional(),
   replaced: Replacement.optional(),
   /** Set if it only has the UEFI variables and TPM state for disks that are outside the trash. */
   leftover: z.literal(true).optional(),

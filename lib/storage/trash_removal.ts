@@ -46,6 +46,8 @@ export interface Removal {
   readonly untilEmptied?: true | undefined;
   /** For a deleted VM: whether apply has pruned it. */
   readonly pruned?: boolean | undefined;
+  /** For a deleted VM: whether a NIC escaped its firewall groups. */
+  readonly wasUnfiltered?: boolean | undefined;
   /** The files: the path in the definition, and which file that was. Always in the same order. */
   readonly files: readonly { readonly path: string; readonly mark: FileMark }[];
   /** Whether to delete them for good at once. */
@@ -203,13 +205,25 @@ export class TrashRemoval {
 
   /** Creates the entry. */
   async #record(
-    { id, vm, name, host, xml, pruned, replaced, leftover, untilEmptied }: Removal,
+    { id, vm, name, host, xml, pruned, wasUnfiltered, replaced, leftover, untilEmptied }: Removal,
     files: readonly TrashedFile[],
     graceMs: number,
   ): Promise<TrashInfo> {
     const deletedAt = Math.max(await this.#entries.now(), this.#o.clock());
     const until = leftover || untilEmptied ? UNTIL_EMPTIED : deletedAt + graceMs;
-    const recorded = { vm, name, host, deletedAt, until, xml, pruned, replaced, leftover, files };
+    const recorded = {
+      vm,
+      name,
+      host,
+      deletedAt,
+      until,
+      xml,
+      pruned,
+      wasUnfiltered,
+      replaced,
+      leftover,
+      files,
+    };
     const info = await this.#entries.begin(id, recorded);
     await this.#o.fault("recorded");
     return info;

@@ -23,6 +23,19 @@ Deno.test("grants and disk quotas hold across hosts", async (t) => {
     await cli.must(`${team} snapshot revert web then --no-memory --yes`);
   });
 
+  await t.step("a snapshot's memory brings a NIC back disconnected if a group cannot filter it", async () => {
+    await cli.must("virtx firewall create db --tag role=db && virtx vm tag web --set role=db");
+    for (const flags of ["", "--definition"]) {
+      const said = await cli.must(`virtx snapshot revert web then ${flags} --yes 2>&1`);
+      assert.match(said, /NIC on br0 is disconnected/);
+      assert.match(said, /resumed from its memory/);
+      await cli.must(
+        "timeout 60 sh -c 'until virtx problem list -o json | grep nic_disconnected; do sleep 1; done'",
+      );
+    }
+    await cli.must("virtx vm kill web --yes && virtx vm update web --remove-net br0 --yes");
+  });
+
   await t.step("apply is refused a bridge, and sees a network that another host's VM was given", async () => {
     await cli.must(`virtx ${create} app --net bridge=br0 && virtx vm export app >app.yaml`);
     await cli.must(`${team} apply app.yaml --yes && virtx vm delete app --storage --now --yes`);

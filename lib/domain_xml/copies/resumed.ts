@@ -5,11 +5,12 @@ import { msg, safe } from "../../model/message.ts";
 import { networkOf } from "../../model/network.ts";
 import { targetOf } from "../devices/disks.ts";
 import { fileIn, rootElement } from "../devices/layers.ts";
+import { macIn } from "../devices/mac_addresses.ts";
 import { parseFirmware } from "../parse.ts";
 import { parseInterface } from "../parse_devices.ts";
 import { isSeed } from "../seed.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
-import { attribute, child, type XmlElement } from "../xml/element.ts";
+import { attribute, child, element, type XmlElement } from "../xml/element.ts";
 import { disksIn } from "./snapshots.ts";
 import { isConnected, readIsolation } from "../isolation.ts";
 
@@ -17,7 +18,8 @@ import { isConnected, readIsolation } from "../isolation.ts";
 const NIC_BACKEND = ["source", "vlan", "virtualport", "port", "filterref", "bandwidth", "target"];
 
 /**
- * The hardware that the guest had, with the files, networks, leases and names that the VM has now.
+ * The hardware that the guest had, with the files, networks, leases and names that the VM has now. Its links
+ * are as they were, see {@link withLinksDown}.
  * @param saved the XML in the memory's file
  * @param pathNow tells where a disk of that time has moved
  * @throws VirtxError conflict: the guest had something that is no longer the VM's. It only gives the reason
@@ -45,6 +47,15 @@ export function resumedXml(
   return document.print();
 }
 
+/** A resumed guest as it is once these NICs are disconnected. That has to wait until its memory is loaded. */
+export function withLinksDown(resumed: string, macs: readonly string[]): string {
+  const document = XmlDocument.parse(resumed, "domain");
+  for (const nic of nicsIn(document.root).filter((nic) => macs.includes(macIn(nic)))) {
+    nic.put(nic.child("link"), element("link", { state: "down" }));
+  }
+  return document.print();
+}
+
 /** A disk is found by its file, since its place may have changed. Its old chain ends in a frozen layer. */
 function attachDisk(disk: XmlNode, defined: readonly XmlNode[], pathNow: (path: string) => string): void {
   const isCd = (one: XmlElement) => attribute(one, "device") === "cdrom";
@@ -69,13 +80,6 @@ function connectNic(nic: XmlNode, defined: readonly XmlNode[]): void {
   const net = parseInterface(nic);
   const present = defined.find((one) => parseInterface(one).mac === net.mac);
   if (present !== undefined) {
-    // As for an isolation, the saved memory would connect it.
-    if (isConnected(nic) && !isConnected(present)) {
-      throw new VirtxError(
-        "conflict",
-        safe(`its NIC ${net.mac} was connected then, and is disconnected now`),
-      );
-    }
     nic.set("type", attribute(present, "type"));
     return replace(nic, present, ...NIC_BACKEND);
   }

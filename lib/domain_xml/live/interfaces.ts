@@ -6,7 +6,7 @@ import { networkOf } from "../../model/network.ts";
 import { attribute, child, children, element, printXml, type XmlElement } from "../xml/element.ts";
 import { readNetSettings } from "../devices/net_settings.ts";
 import { parseInterface } from "../parse_devices.ts";
-import { AT_START, type Difference, type Machine, replacing } from "./difference.ts";
+import { AT_START, type Difference, type LiveAction, type Machine, replacing } from "./difference.ts";
 import type { Slots } from "./slots.ts";
 import { hasLink, isConnected, readIsolation } from "../isolation.ts";
 
@@ -91,13 +91,17 @@ export function* isolationSteps(
     const defined = interfacesOf(wanted).get(key);
     const connects = !isIsolated && defined !== undefined && isConnected(defined) && !changing.has(key);
     if (!hasLink(nic) || (isConnected(nic) ? !isIsolated : !connects)) continue;
-    const link = element("link", { state: connects ? "up" : "down" });
     yield {
       key: `link of ${key}`,
       field: "isolation",
       what: `${connects ? "reconnect" : "disconnect"} NIC ${parseInterface(nic).mac}`,
-      remedy: [{ kind: "update", xml: printXml(replacing(nic, ["link"], link)) }],
+      remedy: [linkChange(nic, connects ? "up" : "down")],
       isUrgent: true,
     };
   }
+}
+
+/** Sets the link of a guest's `<interface>`, and leaves the rest of it as it is. */
+export function linkChange(nic: XmlElement, state: "up" | "down"): LiveAction {
+  return { kind: "update", xml: printXml(replacing(nic, ["link"], element("link", { state }))) };
 }

@@ -55,3 +55,9 @@ export async function escapingNics(
   const selected = candidates.length > 0 ? await groupTags() : undefined;
   return def.nets.flatMap((net) => candidates.find((one) => one.net === net && selected?.has(one.tag)) ?? []);
 }
+
+/** Says which NICs a recovery has disconnected. Both lists have the same NICs. */
+export function disconnectionNotes(wanted: readonly Net[], given: readonly Net[]): readonly string[] {
+  return given.filter(({ link }, at) => link !== wanted[at]?.link)
+    .map(({ name }) => `the NIC on ${name} is disconnected, since the VM's firewall groups cannot filter it`);
+}

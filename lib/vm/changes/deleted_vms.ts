@@ -9,6 +9,7 @@ import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import { isDefect, logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { EmptiedTrash, RestoredVm, TrashedVm, TrashUndo } from "../../model/api.gen.ts";
+import { disconnectionNotes } from "../../model/definition/unfiltered_nics.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { errorDetail, errorMessage, VirtxError } from "../../model/error.ts";
 import type { Logger } from "../../diagnostics/log.ts";
@@ -39,6 +40,7 @@ import {
   type Renaming,
   type Undeletion,
   xmlWithLeftDisks,
+  xmlWithNets,
   xmlWithoutNics,
   xmlWithTags,
 } from "./undeleted_vm.ts";
@@ -75,7 +77,7 @@ export interface DeletedVmsOptions extends UndeletionOptions {
   readonly inventory: Inventory;
   readonly registry: Registry;
   readonly lastOwners?: LeftDiskRecords | undefined;
-  readonly vmOwners?: Pick<VmOwners, "of" | "tagsFor"> | undefined;
+  readonly vmOwners?: Pick<VmOwners, "of" | "tagsFor" | "withEscapingNicsDown"> | undefined;
   readonly remoteVms: Pick<RemoteVms, "obstacles">;
   /** Definitions with passwords of VMs that this host deleted, by entry. */
   readonly secrets: SecretDefinitions;
@@ -325,21 +327,41 @@ export class DeletedVms implements TrashUseCases {
   ): Promise<UndeletePlan> {
     const { inventory, storage, context, vmOwners, trash } = this.#o;
     const { id } = entry;
-    const { changes, warnings } = await this.#leftDisks(info, name !== undefined);
+    const left = await this.#leftDisks(info, name !== undefined);
     // It may have come back from a backup since, and changed hands.
     const owner = await vmOwners?.of(info.vm);
     const retag = (custom: readonly CustomField[]) => vmOwners?.tagsFor(custom, owner) ?? custom;
     const trimmed = (xml: string): string =>
-      xmlWithLeftDisks(xmlWithoutNics(xmlWithTags(xml, retag, context), macs, context), changes, context);
-    const asItWas = { stored: info, uuid: info.vm, target: undefined, edited: trimmed, warnings };
+      xmlWithLeftDisks(
+        xmlWithoutNics(xmlWithTags(xml, retag, context), macs, context),
+        left.changes,
+        context,
+      );
+    const plain = {
+      stored: info,
+      uuid: info.vm,
+      target: undefined,
+      edited: trimmed,
+      warnings: left.warnings,
+    };
     if (info.xml === undefined) {
-      if (name === undefined && macs.length === 0) return asItWas;
+      if (name === undefined && macs.length === 0) return plain;
       const why = name === undefined ? msg`has no NICs` : msg`cannot be given a name`;
       throw new VirtxError("invalid", msg`Trash entry ${id} is not a deleted VM, so it ${why}`);
     }
     const exists = await this.#hostOf(info.vm) !== undefined;
     const { xml: saved } = info;
-    trimmed(saved); // refuses an unknown NIC before any file moves
+    // This refuses an unknown NIC before any file moves.
+    const { def: wanted } = showDomain(info.vm, trimmed(saved));
+    // A NIC that escaped its groups before the deletion stays as it was, and so does one that may have.
+    const before = info.wasUnfiltered === false ? undefined : showDomain(info.vm, saved).def;
+    const isDefined = name !== undefined || !exists;
+    const { nets } = isDefined && await vmOwners?.withEscapingNicsDown(wanted, before) || wanted;
+    const notes = disconnectionNotes(wanted.nets, nets);
+    const closed = (xml: string): string =>
+      notes.length > 0 ? xmlWithNets(trimmed(xml), nets, context) : trimmed(xml);
+    const warnings = [...left.warnings, ...notes.map(safe)];
+    const asItWas = { ...plain, edited: closed, warnings };
     const reserved = (uuid: string, edited: UndeletePlan["edited"]) =>
       this.#o.remoteVms.obstacles(uuid, () => ({ def: showDomain(uuid, edited(saved)).def }));
     const verb = msg`restore VM "${info.name}"`;
@@ -359,7 +381,7 @@ export class DeletedVms implements TrashUseCases {
     // The definition names their bases, since a crash may come before the headers are corrected.
     const overlays = await movingOverlays(trash, entry);
     const renamed = (newUuid?: string) => (xml: string) =>
-      renamedXml(withNamedBases(trimmed(xml), overlays), { name, paths, newUuid, context });
+      renamedXml(withNamedBases(closed(xml), overlays), { name, paths, newUuid, context });
     const isCopy = exists || (await reserved(info.vm, renamed())).length > 0;
     const newUuid = isCopy ? crypto.randomUUID() : undefined;
     if (newUuid) requireNone(await reserved(newUuid, renamed(newUuid)), verb);

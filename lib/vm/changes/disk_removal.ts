@@ -10,6 +10,7 @@ import type { Change } from "../../registry/change.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangeOutcome } from "../interfaces/use_cases.ts";
 import { endDiskLeases, endUnusedLeases } from "../leases/ended_leases.ts";
+import type { LastOwners } from "../ownership/last_owners.ts";
 import { lost, nameIn, unleased } from "./change_plan.ts";
 import type { StateStep } from "./state_step.ts";
 import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
@@ -18,6 +19,7 @@ import { retainedIn } from "../../domain_xml/copies/claimed_disks.ts";
 export interface DiskRemovalOptions {
   readonly storage: Pick<Storage, "files" | "disks" | "leases">;
   readonly state: Pick<StateStep, "forTrash">;
+  readonly lastOwners?: Pick<LastOwners, "vmOwners"> | undefined;
   /** This host's UUID. */
   readonly host: string;
   readonly log: Logger;
@@ -59,12 +61,14 @@ export class DiskRemoval {
       const replaced = by && oldXml && newXml
         ? { by, oldXml, newXml, ...keptVolumes && { volumes: keptVolumes } }
         : undefined;
+      const xml = newXml === undefined ? oldXml : undefined;
       const { failures: failed, until } = await this.#o.storage.files.discard({
         id,
         vm,
         name: nameIn(oldXml) ?? vm,
         host: this.#o.host,
-        xml: newXml === undefined ? oldXml : undefined,
+        xml,
+        wasUnfiltered: xml ? await this.#o.lastOwners?.vmOwners?.isUnfiltered(vm, xml) : undefined,
         pruned: newXml === undefined ? change.pruned === true : undefined,
         replaced,
         hasRetained: replaced &&

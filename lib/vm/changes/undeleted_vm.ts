@@ -24,7 +24,7 @@ import type { TrashedFile, TrashInfo } from "../../storage/trash_info.ts";
 import { withoutNics } from "../../model/definition/without_nics.ts";
 import { withDiskHistory } from "../../domain_xml/disk_history.ts";
 import { editWithEarlierDisks } from "../../domain_xml/edit/earlier_disks.ts";
-import { allDisks, type CustomField } from "../../model/vm.ts";
+import { allDisks, type CustomField, type Net } from "../../model/vm.ts";
 import { isSameData } from "../../std/json.ts";
 import type { LeftDisks } from "./left_disks.ts";
 import { vmDirectory } from "../../model/definition/new_paths.ts";
@@ -137,6 +137,12 @@ export function xmlWithTags(
   if (isSameData(custom, earlier)) return xml;
   const { def } = parseDomainXml(xml);
   return editDomainXml(xml, { ...def, custom }, context(def.firmware));
+}
+
+/** The definition of a deleted VM with other settings for its NICs. */
+export function xmlWithNets(xml: string, nets: readonly Net[], context: Renaming["context"]): string {
+  const { def } = parseDomainXml(xml);
+  return editDomainXml(xml, { ...def, nets }, context(def.firmware));
 }
 
 /** Follows the disks that have moved, and leaves out the others. @throws VirtxError conflict: none is left */

@@ -97,14 +97,25 @@ export class VmOwners {
   /**
    * A restored definition, with the links down of the NICs that would newly escape its firewall groups. A
    * recovery is not refused for that.
-   * @param before the VM's present definition, or else the one in its backup
+   * @param before the VM's present definition, or else its stored one. Without it, no NIC has escaped so far
    */
-  async withEscapingNicsDown(restored: Vmdef, before: Vmdef): Promise<Vmdef> {
+  async withEscapingNicsDown(restored: Vmdef, before: Vmdef | undefined): Promise<Vmdef> {
     const escaping = await escapingNics(restored, before, async () => await this.#o.groupTags?.());
     const nets = restored.nets.map((net): Net =>
       escaping.some((one) => one.net === net) ? { ...net, link: "down" } : net
     );
     return { ...restored, nets };
+  }
+
+  /** Whether a NIC escapes the groups that select a VM. Undefined if unknown, so that a deletion goes on. */
+  async isUnfiltered(vm: string, xml: string): Promise<boolean | undefined> {
+    try {
+      const { def } = showDomain(vm, xml);
+      return (await escapingNics(def, undefined, async () => await this.#o.groupTags?.())).length > 0;
+    } catch (error) {
+      logFailure(this.#o.log, "warn", "cannot read the firewall groups of a VM", error, { vm });
+      return undefined;
+    }
   }
 
   /**

@@ -102,6 +102,7 @@ export function createJournalingParts(
     changes,
     index,
     queue,
+    vmOwners: lastOwners?.vmOwners,
   });
   const streams = new Streams({ ...options, vms, work, holders, owners, cloneBases, desired, owed });
   queue.observe("stream", (vm) => streams.resume(vm));

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Resumes a guest from the memory of a snapshot. */
-import { resumedXml } from "../../domain_xml/copies/resumed.ts";
+import { resumedXml, withLinksDown } from "../../domain_xml/copies/resumed.ts";
 import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
 import { pendingChanges } from "../../domain_xml/live/plan.ts";
 import { showDomain } from "../../domain_xml/show.ts";
@@ -11,7 +11,9 @@ import { vcpus, type VmBootOptions } from "../../model/vm.ts";
 import type { Start } from "../attach/attachments.ts";
 import type { SharedDefinitions } from "../changes/shared_definitions.ts";
 import type { Resumption } from "../guest/start_plan.ts";
+import type { VmOwners } from "../ownership/vm_owners.ts";
 import type { LayeredVmOptions } from "./layered_vm.ts";
+import { planDisconnections, resumeDisconnected } from "./resumed_links.ts";
 import { presentPath } from "../../model/storage/retained_disks.ts";
 import { formatSize } from "../../model/sizes.ts";
 import { msg, safe } from "../../model/message.ts";
@@ -20,6 +22,7 @@ type Restrictions = Pick<VmBootOptions, "hasQuota" | "hasGrant">;
 
 type Options = Pick<LayeredVmOptions, "hypervisor" | "storage"> & {
   readonly shared: Pick<SharedDefinitions, "require">;
+  readonly vmOwners?: Pick<VmOwners, "withEscapingNicsDown"> | undefined;
 };
 
 /**
@@ -48,7 +51,14 @@ export async function planResumption(
       throw new VirtxError("conflict", msg`its disks are not as in the snapshot; revert it first`);
     }
   }
-  const warnOfPending = (guest: string) => {
+  const { macs, notes } = await planDisconnections(
+    o.vmOwners,
+    showDomain(uuid, resumed).def,
+    showDomain(uuid, xml).def,
+  );
+  const expected = withLinksDown(resumed, macs);
+  const warnOfGuest = (guest: string) => {
+    for (const note of notes) control?.warn(safe(note));
     const pending = pendingChanges(guest, xml).filter(({ field }) => field !== "genid").map(({ what }) =>
       what
     );
@@ -59,7 +69,7 @@ export async function planResumption(
       }`,
     );
   };
-  if (isAhead) warnOfPending(resumed);
+  if (isAhead) warnOfGuest(expected);
   return {
     xml: resumed,
     async launch() {
@@ -67,8 +77,10 @@ export async function planResumption(
         uuid,
         file,
         (definition) => resumedXml(saved, definition, movesOf(snapshot)),
+        { staysPaused: macs.length > 0 },
       );
-      warnOfPending(await hypervisor.liveXml(uuid).catch(() => resumed));
+      if (macs.length > 0) await resumeDisconnected(hypervisor, uuid, macs);
+      warnOfGuest(await hypervisor.liveXml(uuid).catch(() => expected));
     },
   };
 }

@@ -2,12 +2,14 @@
 /** What a revert makes of a VM's definition. */
 import { showDomain } from "../../domain_xml/show.ts";
 import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { disconnectionNotes } from "../../model/definition/unfiltered_nics.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { allDisks, type Disk, type Vmdef } from "../../model/vm.ts";
 import { toMiB } from "../../storage/drivers/driver.ts";
 import { partsOf } from "../../storage/state_copies.ts";
+import type { VmOwners } from "../ownership/vm_owners.ts";
 import type { LayeredVmOptions } from "./layered_vm.ts";
 import { differingFields, savedDefinition, withDisks, withSnapshotDisks } from "./reverted_definition.ts";
 import { readState, tpmStateIn } from "./saved_state.ts";
@@ -93,6 +95,15 @@ export async function revertTarget(
     return { ...disk, path: "" };
   });
   return { ...known, def: withDisks(def, disks), missing, warnings, userData: saved.userData };
+}
+
+/** Disconnects the NICs that would newly escape the VM's firewall groups. No revert is refused for them. */
+export async function failingClosed(
+  owners: Pick<VmOwners, "withEscapingNicsDown"> | undefined,
+  target: RevertTarget,
+): Promise<RevertTarget> {
+  const def = await owners?.withEscapingNicsDown(target.def, target.now) ?? target.def;
+  return { ...target, def, warnings: [...target.warnings, ...disconnectionNotes(target.def.nets, def.nets)] };
 }
 
 /** The definition as a scoped token would have to request it. A retained disk counts as a new one. */

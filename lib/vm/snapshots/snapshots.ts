@@ -31,6 +31,7 @@ import type {
 } from "../interfaces/disk_use_cases.ts";
 import type { FreezeOptions } from "../guest/freezes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import type { VmOwners } from "../ownership/vm_owners.ts";
 import { LayeredVm } from "./layered_vm.ts";
 import { requestFor } from "../queue/waiting.ts";
 import {
@@ -47,7 +48,7 @@ import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
 import { layerSpace } from "../../model/storage/layer_space.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
-import { asRequested, type RevertTarget, revertTarget } from "./revert_target.ts";
+import { asRequested, failingClosed, type RevertTarget, revertTarget } from "./revert_target.ts";
 import { asUpdate } from "./reverted_definition.ts";
 import { definitionTag } from "../local/definition_tag.ts";
 import { type ChangeOutcome, outcomeWarning } from "../interfaces/use_cases.ts";
@@ -64,6 +65,7 @@ export interface SnapshotsOptions extends ReadingOptions, Pick<FreezeOptions, "f
   readonly work: VmWork;
   readonly queue: VmQueue;
   readonly shared: Pick<SharedDefinitions, "require">;
+  readonly vmOwners?: Pick<VmOwners, "withEscapingNicsDown"> | undefined;
   readonly clock: Clock;
 }
 
@@ -232,7 +234,8 @@ export class Snapshots implements SnapshotUseCases {
     return this.#change(uuid, "revert", offOrAhead(mode), mode, async (vm) => {
       const state = await vm.read();
       const snapshot = find(state.tree, name, id);
-      const target = await revertTarget(this.#o, uuid, state.xml, snapshot, definition);
+      const wanted = await revertTarget(this.#o, uuid, state.xml, snapshot, definition);
+      const target = await failingClosed(this.#o.vmOwners, wanted);
       return { snapshot, target, checked: await checkRevert(this.#o, uuid, state, snapshot, target) };
     });
   }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { resumedXml } from "../../../lib/domain_xml/copies/resumed.ts";
+import { resumedXml, withLinksDown } from "../../../lib/domain_xml/copies/resumed.ts";
 
 const domain = (devices: string, more = "<memory>1</memory><os/>") =>
   `<domain>${more}<devices>${devices}</devices></domain>`;
@@ -33,10 +33,12 @@ Deno.test("a drive that was removed is empty, and a NIC stays on its plain bridg
   assert.doesNotMatch(resumed, /x\.iso/);
 });
 
-Deno.test("a guest does not resume with a connection that was cut since", () => {
+Deno.test("a guest resumes with the links of its memory, so that libvirt can set them down", () => {
   const connected = domain(nic("br0"));
   const disconnected = connected.replace("</interface>", "<link state='down'/>$&");
-  assert.throws(() => resumedXml(connected, disconnected), /connected then, and is disconnected now/);
+  const resumed = resumedXml(connected, disconnected);
+  assert.doesNotMatch(withLinksDown(resumed, ["52:54:00:00:00:02"]), /state=.down/);
+  assert.match(withLinksDown(resumed, ["52:54:00:00:00:01"]), /state=.down/);
   for (const now of [connected, disconnected]) assert.match(resumedXml(disconnected, now), /state='down'/);
 });
 

@@ -4,6 +4,7 @@ import { createHash } from "node:crypto";
 import { OFF } from "../../../model/cluster/desired_state.ts";
 import { withStrictLimits } from "../../../model/definition/recreation.ts";
 import { newNameProblem, validateVmdef } from "../../../model/definition/validate.ts";
+import { disconnectionNotes } from "../../../model/definition/unfiltered_nics.ts";
 import { fieldIssue, safeIssues, VirtxError } from "../../../model/error.ts";
 import { joined, joinedMessages, type Message, msg, safe } from "../../../model/message.ts";
 import { type InPlaceChoice, newFileMark, planInPlace } from "../model/restore/in_place.ts";
@@ -278,11 +279,7 @@ export class Restores {
 
   async #failingClosed(plan: RestorePlan, before: Vmdef): Promise<RestorePlan> {
     const vmdef = await this.#o.owners?.withEscapingNicsDown(plan.vmdef, before) ?? plan.vmdef;
-    const notes = vmdef.nets.filter(({ link }, at) => link !== plan.vmdef.nets[at]?.link)
-      .map(({ name }) =>
-        `the NIC on ${name} is disconnected, since the VM's firewall groups cannot filter it`
-      );
-    return { ...plan, vmdef, notes: [...plan.notes, ...notes] };
+    return { ...plan, vmdef, notes: [...plan.notes, ...disconnectionNotes(plan.vmdef.nets, vmdef.nets)] };
   }
 
   /** The disks of a deleted VM expire in the trash, unnoticed by somebody who has the VM back. */

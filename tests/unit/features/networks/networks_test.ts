@@ -418,6 +418,48 @@ Deno.test("managed networks on one host, with the real agent", { ignore: Deno.ui
     },
   );
 
+  await step("a revert, an undo or an undelete brings no unfiltered NIC back connected", async () => {
+    const disconnected = /NIC on br0 is disconnected/;
+    const isDown = async (): Promise<boolean> => /link: down/.test(await virtx("vm export door"));
+    await virtx(`${CREATE} door --net bridge=br0,name=wan --tag role=door`);
+    await virtx("snapshot create door open");
+    await virtx("vm backup door");
+    await virtx("backup restore door --yes");
+    await virtx("vm update door --net name=wan,link=down --tag role=late");
+    await virtx("trash restore door --yes");
+    assert.ok(await isDown());
+
+    await virtx("vm update door --remove-net br0");
+    assert.match(await virtx("snapshot revert door open --definition --dry-run"), disconnected);
+    assert.match(await virtx("snapshot revert door open --definition --yes"), disconnected);
+    assert.ok(await isDown());
+    await shows(() => virtx("problem list -o json"), /nic_disconnected[^]*door/);
+
+    // The group comes while the VM is in the trash.
+    await virtx("vm update door --net name=wan,link=up --tag role=door --yes");
+    await virtx("vm delete door --storage --yes");
+    await virtx("firewall create door --tag role=door");
+    assert.match(await virtx("trash restore door --dry-run"), disconnected);
+    assert.match(await virtx("trash restore door"), disconnected);
+    assert.ok(await isDown());
+
+    // Only the return of a rejected group leaves a VM unfiltered, as 0.7.0 did.
+    await virtx("vm update door --net name=wan,link=up --tag role=old --yes");
+    const unsigned = new ClusterObjects(FIREWALLS, { tree: localTree(host.root.path) });
+    await unsigned.change("old", () => ({ name: "old", rules: [], tags: ["role=old"] }));
+    await virtx("firewall create old --tag role=old");
+    await shows(() => virtx("problem list -o json"), /nic_unfiltered[^]*door/);
+    for (const line of [
+      "snapshot revert door open --definition --yes",
+      "vm delete door --storage --yes",
+      "trash restore door",
+    ]) {
+      assert.doesNotMatch(await virtx(line), disconnected);
+    }
+    assert.ok(!await isDown());
+    await virtx("vm delete door --storage --now --yes");
+  });
+
   await step("a deleted table for transit stays deleted, unlike a flushed one", async () => {
     const afterFlush = async (): Promise<string> => {
       await inside("nft flush ruleset");
