@@ -99,7 +99,7 @@ for (const sanlock of sampleOf([true, false], 1)) {
     await t.step("update", () =>
       sweepSome(victim, {
         prepare: used,
-        act: (daemon) => daemon.json("PUT", `/vms/${vm}`, { vmdef: vmdef(2), deletestorage: true }),
+        act: (daemon) => daemon.redefine(vm, vmdef(2), { deletestorage: true }),
         state,
       }));
     await t.step("delete", () =>

@@ -19,11 +19,11 @@ export interface PlannedUpdate {
 }
 
 export function unacceptedLosses(
-  { consent = "all", deletestorage }: Pick<UpdateRequest, "consent" | "deletestorage">,
+  { consent = "all" }: Pick<UpdateRequest, "consent">,
   update: PlannedUpdate,
 ): readonly Message[] {
   if (consent === "all") return [];
-  return [...consent === "none" ? omissions(update, deletestorage) : [], ...consequences(update)];
+  return [...consent === "none" ? omissions(update) : [], ...consequences(update)];
 }
 
 /** @throws VirtxError unaccepted_loss */
@@ -37,14 +37,22 @@ export function requireNoLosses(losses: readonly Message[], what: MessageLike): 
   );
 }
 
-/** What an old definition removes. Settings need no check: those that it does not mention are kept. */
-function omissions(update: PlannedUpdate, deletesStorage: boolean): readonly Message[] {
-  const { old, def, effects } = update;
-  const disks = deletesStorage ? [] : removedPaths(update);
+/**
+ * What an old definition removes. `deletestorage` only says what becomes of such disks, not which are meant.
+ * Settings need no check: those that it does not mention are kept.
+ */
+function omissions(update: PlannedUpdate): readonly Message[] {
+  const { old, def, deleted, effects } = update;
+  const volumes = destroyedVolumes(update);
+  const disks = removedPaths(update).filter((path) => !volumes.includes(path));
   const losesSchedule = backupRuleOf(old.custom) !== undefined && backupRuleOf(def.custom) === undefined;
   const losesTeam = effects.some(({ change, kind }) => change === "loses" && kind === "team");
   return [
-    ...disks.map((path) => msg`disk "${mention.path(path)}" would be detached`),
+    ...disks.map((path) =>
+      deleted.includes(path)
+        ? msg`disk "${mention.path(path)}" would be deleted`
+        : msg`disk "${mention.path(path)}" would be detached`
+    ),
     ...losesSchedule ? [msg`its backup schedule would end`] : [],
     ...losesTeam ? [msg`it would leave its team`] : [],
   ];
@@ -52,17 +60,20 @@ function omissions(update: PlannedUpdate, deletesStorage: boolean): readonly Mes
 
 /** What no definition shows. */
 function consequences(update: PlannedUpdate): readonly Message[] {
-  const { old, def, deleted, effects } = update;
-  const volumes = removedPaths(update).filter((path) => deleted.includes(path) && supports(path, "destroy"));
+  const { old, def, effects } = update;
   // Otherwise the request itself has removed a NIC or its groups.
   const isSelectedAnew = old.name !== def.name || !isSameData(old.custom, def.custom);
   const protections = isSelectedAnew ? lackedProtections(effects) : [];
   return [
-    ...volumes.map((path) =>
+    ...destroyedVolumes(update).map((path) =>
       msg`volume "${mention.path(path)}" would be deleted permanently, as its pool has no trash`
     ),
     ...protections.map((protection) => msg`it would be left without ${safe(protection)}`),
   ];
+}
+
+function destroyedVolumes(update: PlannedUpdate): readonly string[] {
+  return removedPaths(update).filter((path) => update.deleted.includes(path) && supports(path, "destroy"));
 }
 
 function removedPaths({ old, def }: PlannedUpdate): readonly string[] {

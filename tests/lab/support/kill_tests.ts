@@ -183,7 +183,7 @@ function act(change: Change, uuid = ""): (daemon: LabDaemon) => Promise<unknown>
   return async (daemon) => {
     if (change.name === "create") return await daemon.json("POST", "/vms", { vmdef: OLD, host: "" });
     if (change.name === "delete") return await daemon.json("DELETE", `/vms/${uuid}`, { deletestorage: true });
-    return await daemon.json("PUT", `/vms/${uuid}`, { vmdef: NEW, deletestorage: true });
+    return await daemon.redefine(uuid, NEW, { deletestorage: true });
   };
 }
 

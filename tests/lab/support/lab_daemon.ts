@@ -152,10 +152,10 @@ export class LabDaemon implements AsyncDisposable {
     return (await this.api.request(method, path, body, { timeoutMs: PATIENCE_MS })).body as T;
   }
 
-  /** Replaces a VM's definition, whatever it loses by that. Its disks are kept. */
-  async redefine(uuid: string, vmdef: Vmdef): Promise<void> {
+  /** Replaces a VM's definition, whatever it loses by that. By default its disks are kept. */
+  async redefine(uuid: string, vmdef: Vmdef, { deletestorage = false } = {}): Promise<void> {
     const options = { timeoutMs: PATIENCE_MS, headers: { prefer: ACCEPT_LOSSES } };
-    await this.api.request("PUT", `/vms/${uuid}`, { vmdef }, options);
+    await this.api.request("PUT", `/vms/${uuid}`, { vmdef, deletestorage }, options);
   }
 
   async runstate(uuid: string): Promise<number> {

@@ -106,11 +106,13 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
           /disk ".*" would be detached; its backup schedule would end; it would leave its team/,
         );
       }
+      const deleting = await admin.open(`PUT ${path}`, { vmdef: old, deletestorage: true });
+      assert.match((await deleting.json()).detail, /disk ".*" would be deleted; its backup schedule/);
       const read = await admin.open(`GET ${path}`);
       assert.equal((await read.json()).def.disks.length, 1);
       const done = await admin.open(
         `PUT ${path}`,
-        { vmdef: old },
+        { vmdef: old, deletestorage: true },
         { "if-match": read.headers.get("etag") ?? "" },
       );
       assert.ok(done.ok, await done.text());
