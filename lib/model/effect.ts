@@ -83,9 +83,14 @@ export function widensRights({ change, kind, vms }: Effect): boolean {
   return change === "widens" || change === "gains" && kind === "team" && vms.some(({ uuid }) => uuid);
 }
 
-/** The kinds of protection that VMs are left without, in words: "a backup job". */
-export function lackedProtections(effects: readonly Effect[]): readonly string[] {
-  return effects.flatMap(({ change, kind }) => change === "lacks" ? PROTECTIONS.get(kind) ?? [] : []);
+/** Whether an effect leaves VMs without a protection, or may do so. */
+export function isLoss({ change }: Effect): boolean {
+  return change === "lacks" || change === "unknown";
+}
+
+/** A kind of protection in words: "a backup job". */
+export function protectionText(kind: string): string {
+  return PROTECTIONS.get(kind) ?? kind;
 }
 
 /** Collects effects. Those that only differ in their VMs become one, and a repetition counts once. */
@@ -174,7 +179,7 @@ function sentenceOf(first: Effect, group: readonly Effect[]): string {
     case "loses":
       return `${vms} ${verb(change, change.slice(0, -1))} ${objectsText(group)}`;
     case "lacks": {
-      const kinds = group.map(({ kind }) => PROTECTIONS.get(kind) ?? kind);
+      const kinds = group.map(({ kind }) => protectionText(kind));
       return `${vms} ${verb("is", "are")} left without ${kinds.join(" or ")}`;
     }
     case "keeps": {
@@ -197,7 +202,8 @@ function objectsText(group: readonly Effect[]): string {
   return [...named.length > 0 ? [associationsText(named)] : [], ...phrases].join(" and ");
 }
 
-function vmsText({ vms, vmcount }: Effect): string {
+/** "VMs db, web", or only their number and the first names. */
+export function vmsText({ vms, vmcount }: Effect): string {
   const names = vms.slice(0, SPOKEN_MAX).map(({ name }) => name);
   if (vmcount === 1) return names.length === 1 ? `VM ${names[0]}` : "1 VM";
   if (names.length === vmcount) return `VMs ${listed(names)}`;

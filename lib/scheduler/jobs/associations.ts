@@ -51,6 +51,7 @@ export function jobAssociations<Job extends ScheduledJob>(
         job.enabled && wouldCover(job, vm, vm.host ?? host)
       )
         .map(({ name, only = [] }) => ({ name, isPinned: only.length > 0 })),
+    isIncomplete: () => jobs.flaw !== undefined,
     async selectors(edit) {
       const { before, after } = await objectsAround<Job>(jobs, edit);
       return { before: jobSelector(before), after: jobSelector(after) };

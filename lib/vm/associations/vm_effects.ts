@@ -4,7 +4,7 @@ import { readTree } from "../../domain_xml/copies/snapshots.ts";
 import { neededGrants } from "../../model/access/network_grant.ts";
 import type { User } from "../../model/access/principal.ts";
 import type { Association } from "../../model/association.ts";
-import { type Effect, effectOn, effectsBetween } from "../../model/effect.ts";
+import { type Effect, effectOn, effectsBetween, UNKNOWN_EFFECT } from "../../model/effect.ts";
 import { networkOf } from "../../model/network.ts";
 import { named } from "../../model/storage/snapshot_tree.ts";
 import type { Vmdef } from "../../model/vm.ts";
@@ -23,7 +23,7 @@ export interface VmChange {
 }
 
 interface EffectSources {
-  readonly hooks: Pick<VmHooks, "teams" | "networks">;
+  readonly hooks: Pick<VmHooks, "associations" | "teams" | "networks">;
   readonly associationsOf: (def: Vmdef, host?: string) => Promise<readonly Association[]>;
 }
 
@@ -39,6 +39,9 @@ export async function vmEffects(sources: EffectSources, change: VmChange): Promi
   const effects = effectsBetween(vm, had ?? [], has ?? []);
   if (after === undefined) {
     return effects.filter(({ change }) => change === "loses").map((effect) => ({ ...effect, deleted: true }));
+  }
+  if (before && !target && sources.hooks.associations.some((provider) => provider.isIncomplete?.(before))) {
+    effects.push(UNKNOWN_EFFECT);
   }
   const isNew = ({ name }: User): boolean =>
     effects.some((effect) => effect.change === "gains" && effect.kind === "team" && effect.name === name);

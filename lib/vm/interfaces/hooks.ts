@@ -122,6 +122,8 @@ export interface AssociationProvider {
   readonly objectKinds: readonly string[];
   /** What applies to the VM in this cluster, or would if it existed. */
   list(vm: PlacedVm, freshness: Freshness): Promise<readonly Omit<Association, "kind">[]>;
+  /** For protections: whether {@link list} has just passed over an unreadable object that may apply. */
+  isIncomplete?(def: Vmdef): boolean;
   /**
    * What applies to existing VMs before and after an edit of one of `objectKinds`. The result must not depend
    * on whether the edit has been written yet. Undefined if the edit changes nothing for any VM.

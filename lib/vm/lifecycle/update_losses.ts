@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What an update would take from a VM, although its caller has not agreed to that. */
 import { removedDisks } from "../../model/definition/same_devices.ts";
-import { type Effect, lackedProtections } from "../../model/effect.ts";
-import { VirtxError } from "../../model/error.ts";
-import { joined, mention, type Message, type MessageLike, msg, safe } from "../../model/message.ts";
+import type { Effect } from "../../model/effect.ts";
+import { protectionLosses } from "../../model/losses.ts";
+import { mention, type Message, msg } from "../../model/message.ts";
 import { backupRuleOf } from "../../model/storage/backup.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
@@ -24,17 +24,6 @@ export function unacceptedLosses(
 ): readonly Message[] {
   if (consent === "all") return [];
   return [...consent === "none" ? omissions(update) : [], ...consequences(update)];
-}
-
-/** @throws VirtxError unaccepted_loss */
-export function requireNoLosses(losses: readonly Message[], what: MessageLike): void {
-  if (losses.length === 0) return;
-  throw new VirtxError(
-    "unaccepted_loss",
-    msg`Cannot ${what}: ${
-      joined(losses, "; ")
-    }. To accept that, add --yes, or in the API "Prefer: accept-losses"`,
-  );
 }
 
 /**
@@ -60,16 +49,20 @@ function omissions(update: PlannedUpdate): readonly Message[] {
 
 /** What no definition shows. */
 function consequences(update: PlannedUpdate): readonly Message[] {
-  const { old, def, effects } = update;
-  // Otherwise the request itself has removed a NIC or its groups.
-  const isSelectedAnew = old.name !== def.name || !isSameData(old.custom, def.custom);
-  const protections = isSelectedAnew ? lackedProtections(effects) : [];
   return [
     ...destroyedVolumes(update).map((path) =>
       msg`volume "${mention.path(path)}" would be deleted permanently, as its pool has no trash`
     ),
-    ...protections.map((protection) => msg`it would be left without ${safe(protection)}`),
+    ...protectionLosses(effectsOfSelection(update), () => msg`it`),
   ];
+}
+
+/** The effects that selectors may cause. Otherwise the request itself has removed a NIC or its groups. */
+function effectsOfSelection({ old, def, effects }: PlannedUpdate): readonly Effect[] {
+  const keepsTags = old.custom.every((field) => def.custom.some((other) => isSameData(field, other)));
+  if (old.name !== def.name || old.vlanid !== def.vlanid || !keepsTags) return effects;
+  // No selector asks for the absence of a tag, so a further one is safe even if they cannot be read.
+  return isSameData(old.custom, def.custom) ? [] : effects.filter(({ change }) => change !== "unknown");
 }
 
 function destroyedVolumes(update: PlannedUpdate): readonly string[] {

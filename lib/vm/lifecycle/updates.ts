@@ -17,7 +17,7 @@ import type { LunWipes } from "../luns/lun_wipes.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { reportPlan, requireSteps } from "./plan.ts";
 import { editableDefinition } from "./preconditions.ts";
-import { requireNoLosses } from "./update_losses.ts";
+import { requireNoLosses } from "../../model/losses.ts";
 import { planUpdate, type UpdatePlan, type UpdatePlanOptions, type UpdateSteps } from "./update_plan.ts";
 import type { Changes } from "../changes/changes.ts";
 import { gatherVariables, secureBoot, withoutOldVariables } from "../changes/firmware_change.ts";

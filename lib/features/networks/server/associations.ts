@@ -43,6 +43,7 @@ function groupsOf(networks: Networks): AssociationProvider {
       ]);
       return groups.filter(({ name }) => names.includes(name)).map(({ name }) => ({ name }));
     },
+    isIncomplete: (def) => nicsOf(def).length > 0 && networks.objects.firewalls.stored.flaw !== undefined,
     selectors: async (edit) => await (await import("./group_selectors.ts")).groupSelectors(networks, edit),
   };
 }
