@@ -16,6 +16,11 @@ export interface EditGuard {
   /** @throws VirtxError stale */
   check(current: unknown): void;
   record(before: unknown, after: unknown): void;
+  /**
+   * Judges the edit of a cluster object by what it does to VMs, before the compare-and-set.
+   * @throws VirtxError unaccepted_loss
+   */
+  readonly approve?: ((before: unknown, after: unknown) => Promise<void>) | undefined;
 }
 
 /** Runs an edit under the guard of its request, if any. A missing object is undefined. */

@@ -59,7 +59,7 @@ export const SPECIFIC_CODES = {
   deletion_protected: { kind: "conflict", meaning: "The VM's deletion protection forbids this" },
   unaccepted_loss: {
     kind: "conflict",
-    meaning: "The VM would lose data or a protection, which needs consent",
+    meaning: "A VM would lose data or a protection, which needs consent",
   },
   disk_in_use: { kind: "conflict", meaning: "A disk belongs to another VM" },
   pool_backups_only: { kind: "conflict", meaning: "The pool is only for backups, and takes no disks" },

@@ -185,6 +185,11 @@ export class ClusterObjects<Spec> {
   ): Promise<Spec> {
     const key = this.kind.naming?.keyOf(name) ?? name;
     const what = msg`Cannot change ${this.kind.called}`;
+    if (mode.guard?.approve && mode.guard.kind === this.kind.name) {
+      // Not under the lock, since the approval reads all objects of the kind.
+      const { spec } = await this.#current(key);
+      await mode.guard.approve(spec, guardedEdit(mode, this.kind.name, spec, () => edit(spec)));
+    }
     return await this.#locks.run(key, async () => {
       let mayHaveWon = false;
       for (let attempt = 0; attempt < ATTEMPTS; attempt++) {

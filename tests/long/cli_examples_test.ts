@@ -32,7 +32,8 @@ const PREPARATIONS: Readonly<Record<string, readonly string[]>> = {
   "vm template": ["virtx vm kill -y web2"],
   "snapshot create": ["virtx vm start web2"],
   "backup restore": ["virtx vm backup web2"],
-  "backup job run": ["virtx backup job set nightly --selector name=nothing"], // a backup would block others
+  // A backup would block others.
+  "backup job run": ["virtx backup job set nightly --selector name=nothing --yes"],
   "vm import-ova": ["virtx vm delete -y -s web6"],
   "vm dump": ["virtx vm start web1"],
   "vm reset": ["virtx vm start web1"],

@@ -113,7 +113,7 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await cli.must(`set -e; ${CREATE} shop --disk size=1MiB
       virtx backup job set dbs --selector name=shop --pool /vms ${NEVER}; virtx backup job run dbs`);
     await cli.shows("virtx backup list shop -o wide", /job dbs/);
-    await cli.shows("virtx vm update shop --name pg && virtx backup job run dbs && echo done", /done/);
+    await cli.shows("virtx vm update shop --name pg --yes && virtx backup job run dbs && echo done", /done/);
     await problems.mends("backup_uncovered", "Edit job", () => problems.confirm({ "Name contains": "pg" }));
     await cli.must(`virtx backup job set dbs --selector name=nothing --exclude pg`);
     await problems.mends("backup_job_empty", "Edit job", () => problems.confirm({ "Name contains": "web" }));

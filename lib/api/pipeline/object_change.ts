@@ -18,6 +18,7 @@ import {
   mustBeNew,
   readIfMatch,
 } from "./if_match.ts";
+import { lossApproval, PREFER_LOSSES, type Protection } from "./object_losses.ts";
 import type { Input, Operation } from "./operation.ts";
 
 /** For the documentation of answers that are {@link tagged}. */
@@ -31,6 +32,8 @@ export type ObjectChange<Query extends z.ZodObject, Body extends z.ZodType> =
     readonly kind: GuardedKind;
     /** Reads the object to check If-Match first. For work that does something else before it writes that. */
     readonly current?: (input: Input<Query, Body>) => Promise<unknown>;
+    /** For jobs and the like: an edit needs consent if it leaves VMs without any. */
+    readonly protection?: Protection | undefined;
   };
 
 /**
@@ -39,14 +42,16 @@ export type ObjectChange<Query extends z.ZodObject, Body extends z.ZodType> =
  */
 export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodType>(
   endpoints: Endpoints,
-  { kind, current, ...operation }: ObjectChange<Query, Body>,
+  { kind, current, protection, ...operation }: ObjectChange<Query, Body>,
   work: (input: Input<Query, Body>, mode: SetMode, user: string) => Promise<Response | MessageLike | void>,
 ): void {
   const obeysIfNoneMatch = operation.headers?.["If-None-Match"] !== undefined;
   const change = async (input: Input<Query, Body>, isDryRun: boolean): Promise<Response> => {
     const { request, exchange } = input;
     const precondition = readIfMatch(request.headers);
-    const guard = editGuard(kind, precondition, exchange);
+    const object = { kind: kind.name, name: input.uuid || input.name };
+    const approve = protection && lossApproval(endpoints, protection, object, request.headers);
+    const guard = { ...editGuard(kind, precondition, exchange), approve };
     const mode = { isDryRun, guard, mustBeNew: obeysIfNoneMatch && mustBeNew(request) };
     if (precondition && current) {
       guard.check(await endpoints.onStorage(msg`read ${safe(kind.called)}`, () => current(input)));
@@ -54,12 +59,7 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
     const result = await work(input, mode, nameOf(exchange.principal ?? ANYONE));
     if (exchange.edit) {
       const { before, after } = exchange.edit;
-      const effects = await endpoints.effectsOf?.({
-        kind: kind.name,
-        name: input.uuid || input.name,
-        before,
-        after,
-      });
+      const effects = await endpoints.effectsOf?.({ ...object, before, after });
       // A header that gets too long loses its last effects.
       (isDryRun ? predictEffects : reportEffects)([
         ...kind.widenings?.(before, after) ?? [],
@@ -73,7 +73,7 @@ export function addObjectChange<Query extends z.ZodObject, Body extends z.ZodTyp
     access: "admin",
     answers: { 204: { description: "Done" } },
     ...operation,
-    headers: { ...IF_MATCH, ...operation.headers },
+    headers: { ...IF_MATCH, ...protection && PREFER_LOSSES, ...operation.headers },
     failures: [...new Set(operation.failures).add("stale")],
     dryRun: (input) => change(input, true),
   }, (input) => change(input, false));

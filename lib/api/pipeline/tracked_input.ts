@@ -85,7 +85,8 @@ export function detached<Query extends z.ZodObject, Body extends z.ZodType>(
   };
 }
 
-function consentOf({ acceptsLosses }: Preference, headers: Headers): Consent {
+/** The losses that a request accepts. */
+export function consentOf({ acceptsLosses }: Preference, headers: Headers): Consent {
   if (acceptsLosses) return "all";
   // An ETag shows that the caller has read the present definition. "*" does not.
   return headers.get("if-match")?.includes('"') ? "removals" : "none";

@@ -7,6 +7,9 @@ import { LABEL, LABEL_RULE } from "../../model/placement_rules.ts";
 import type { ScheduledJob } from "../../model/storage/job.ts";
 import { type Keep, keepTotal } from "../../model/storage/retention.ts";
 import type { Clock } from "../../std/clock.ts";
+import { isSameData } from "../../std/json.ts";
+import type { Consent } from "../../vm/interfaces/use_cases.ts";
+import type { Protection } from "../pipeline/object_losses.ts";
 
 /** A request that sets a job. What it leaves out keeps its value. */
 interface JobRequest {
@@ -17,6 +20,10 @@ interface JobRequest {
 export class JobEdits<Job extends ScheduledJob> {
   /** @param product what such a job makes */
   constructor(private readonly product: "backup" | "snapshot", private readonly clock: Clock) {}
+
+  get protection(): Protection<ScheduledJob> {
+    return { noun: `${this.product} job`, baseline: withoutNamedVms };
+  }
 
   /** @throws VirtxError invalid */
   async check({ name, body: { schedule } }: JobRequest): Promise<void> {
@@ -62,4 +69,21 @@ export class JobEdits<Job extends ScheduledJob> {
     }
     return job;
   }
+}
+
+/**
+ * A request names the VMs that it excludes, and all of them if it disables the job. It only names those that
+ * it drops from `only` if its sender has read that list: `--vm` looks as if it added to it.
+ */
+function withoutNamedVms(
+  before: ScheduledJob,
+  after: ScheduledJob,
+  consent: Consent,
+): ScheduledJob | undefined {
+  const listed = before.only ?? [];
+  const staying = new Set(after.only);
+  const selectsSame = isSameData(before.selector, after.selector) && isSameData(listed, [...staying]);
+  if (selectsSame || !after.enabled) return undefined;
+  const dropped = consent === "removals" && staying.size > 0 ? listed.filter((vm) => !staying.has(vm)) : [];
+  return { ...before, exclude: [...before.exclude, ...after.exclude, ...dropped] };
 }

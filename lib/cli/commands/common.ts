@@ -74,6 +74,10 @@ export const FORCE_AFTER_FLAG: Flag = {
 };
 
 export const YES_FLAG: Flag = { name: "yes", short: "y", summary: "Do not ask for confirmation" };
+export const ACCEPT_UNPROTECTED_FLAG: Flag = {
+  ...YES_FLAG,
+  summary: "Accept that a VM is left without a firewall group or a job",
+};
 
 /** The VM that a command is about. */
 export const VM: Argument = {

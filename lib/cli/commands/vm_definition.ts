@@ -4,7 +4,16 @@ import { WATCHDOG_ACTIONS } from "../../model/guest_watchdog.ts";
 import { IO_ERROR_POLICIES } from "../../model/io_error_policy.ts";
 import { APPLY_MODES } from "../../model/live_edit.ts";
 import type { Argument, Command, Flag } from "../core/command.ts";
-import { FORCE_AFTER_FLAG, FORCE_FLAG, SELECTOR_FLAG, VM, VMS, WAIT_FLAGS, YES_FLAG } from "./common.ts";
+import {
+  ACCEPT_UNPROTECTED_FLAG,
+  FORCE_AFTER_FLAG,
+  FORCE_FLAG,
+  SELECTOR_FLAG,
+  VM,
+  VMS,
+  WAIT_FLAGS,
+  YES_FLAG,
+} from "./common.ts";
 import { MACHINE_FLAGS } from "./hardware.ts";
 import { CHECK_FLAG } from "./dry_run.ts";
 
@@ -581,7 +590,7 @@ export const VM_DEFINITION_COMMANDS: readonly Command[] = [
       },
       { name: "remove", value: "<name>", repeat: true, summary: "Remove this tag from the VMs that have it" },
       SELECTOR_FLAG,
-      { ...YES_FLAG, summary: "Accept that a VM is left without a firewall group or a job" },
+      ACCEPT_UNPROTECTED_FLAG,
       ...WAIT_FLAGS,
     ],
     examples: [{ command: "virtx vm tag web1 web2 --set env=prod --remove trial", summary: "Tag two VMs" }],

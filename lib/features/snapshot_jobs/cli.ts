@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ACCEPT_UNPROTECTED_FLAG } from "../../cli/commands/common.ts";
 import { COVERAGE_FLAGS, ENABLE_FLAGS, JOB, retentionFlags } from "../../cli/commands/jobs.ts";
 import type { Command } from "../../cli/core/command.ts";
 import type { CliFeature } from "../../cli/extension/feature.ts";
@@ -22,6 +23,7 @@ export const SNAPSHOT_JOBS_CLI: CliFeature = {
         ...COVERAGE_FLAGS,
         ...retentionFlags("snapshot"),
         ...ENABLE_FLAGS,
+        ACCEPT_UNPROTECTED_FLAG,
       ],
       examples: [{
         command: "virtx snapshot job set daily --selector env=prod --schedule 06:00 --keep-daily 7",

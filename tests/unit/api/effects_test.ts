@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
+import { BY_NAME } from "../../../lib/registry/cluster_objects.ts";
 import { effectsIn } from "../../../lib/http/effects.ts";
 import { effectSentences } from "../../../lib/model/effect.ts";
 import { DiskManagement, DiskProvisioning } from "../../../lib/model/enums.ts";
@@ -157,6 +158,76 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     assert.deepEqual(await effectsOf("DELETE /tokens/ops"), ['team "ops" loses access to VM files']);
   });
 
+  await t.step("an edit of an object needs consent for the VMs that it leaves unprotected", async () => {
+    const files = await uuidOf("files");
+    const mail = await uuidOf("mail");
+    const isRefused = async (line: string, body: object, why: RegExp, headers = {}) => {
+      for (const request of [`${line}?dry_run=true`, line]) {
+        const { code, detail } = JSON.parse((await admin.send(request, body, headers)).text || "{}");
+        assert.equal(code, "unaccepted_loss", request);
+        assert.match(detail, why);
+      }
+    };
+    const ifMatch = async () => {
+      const response = await admin.open("GET /objects/snapshot-jobs/hourly");
+      await response.body?.cancel();
+      return { "if-match": response.headers.get("etag") ?? "" };
+    };
+
+    const hourly = "PUT /snapshot-jobs/hourly";
+    const narrow = { selector: { name: "files" } };
+    await isRefused(hourly, narrow, /job "hourly": VMs mail, plain would be left without a snapshot job/);
+    await isRefused(hourly, narrow, /VMs mail, plain would/, await ifMatch());
+    await isRefused(hourly, { ...narrow, exclude: [mail] }, /: VM plain would/);
+    await isRefused(
+      "PUT /backup-jobs/daily",
+      { only: [mail] },
+      /VM files would be left without a backup job/,
+    );
+    await isRefused(
+      "PUT /networks/lan",
+      { firewall: "" },
+      /VMs files, mail would be left without a firewall/,
+    );
+    assert.equal((await admin.does("GET /snapshot-jobs")).items[0].vms, 3);
+
+    // These name their losses.
+    await admin.does(`${hourly}?dry_run=true`, { exclude: [mail] });
+    await admin.does(`${hourly}?dry_run=true`, { ...narrow, enabled: false });
+    await admin.does("DELETE /snapshot-jobs/hourly?dry_run=true");
+    await admin.does(hourly, { only: [files, mail] }, ACCEPT);
+    await isRefused(hourly, { only: [files] }, /VM mail would/);
+    await admin.does(hourly, { only: [files] }, await ifMatch());
+    await admin.does(hourly, { only: [] });
+
+    // The network's group makes up for the tag, and a missing group closes the NICs.
+    await admin.does("PUT /networks/lan?dry_run=true&defer_references=true", { firewall: "later" });
+    await admin.does("PUT /firewalls/web", { tags: ["env=prod"] });
+    await admin.does("PUT /firewalls/web?dry_run=true", { tags: [] });
+    await admin.does("PUT /networks/lan", { firewall: "" });
+    await isRefused("PUT /firewalls/web", { tags: ["env=test"] }, /group "web": VMs files, mail would/);
+
+    for (
+      const line of [
+        "firewall update web --remove-tag env=prod",
+        "snapshot job update hourly --selector name=files",
+        "backup job set daily --vm plain",
+      ]
+    ) {
+      const { code, stderr } = await virtx(line);
+      assert.equal(code, 5, line);
+      assert.match(stderr, /would be left without .*add --yes/);
+      assert.equal((await virtx(`${line} --yes`)).code, 0, line);
+    }
+    await admin.does("PUT /networks/lan", { firewall: "web" });
+    assert.equal((await virtx("network update lan --firewall none")).code, 5);
+    assert.equal((await virtx("network update lan --firewall none --yes")).code, 0);
+
+    await admin.does("PUT /networks/lan", { firewall: "web" });
+    await admin.does(hourly, { selector: { name: "l" } });
+    await admin.does("PUT /backup-jobs/daily", { selector: { custom: PROD } }, ACCEPT);
+  });
+
   await t.step("a group of the identity provider is a team", async () => {
     const issuer = "http://127.0.0.1:1";
     const roles = { viewer: [], operator: [], admin: ["ops"] };
@@ -281,5 +352,28 @@ Deno.test("a change and its dry run name what VMs gain or lose", async (t) => {
     assert.deepEqual([def.nets.length, def.nets[0].link, def.disks, def.osdisk.size], [1, "down", [], 1024]);
     const meant = await virtx("vm update mail --net crimson-net --disk name=data,size=2GiB --dry-run");
     assert.doesNotMatch(meant.stderr, /adds another/);
+  });
+
+  await t.step("a new VLAN that takes a VM out of its job needs consent", async () => {
+    const path = `/vms/${await uuidOf("bare")}`;
+    const { def } = await admin.does(`GET ${path}`);
+    await admin.does("PUT /snapshot-jobs/untagged", { selector: { vlanid: 0 }, schedule: NEVER });
+    const { text } = await admin.send(`PUT ${path}`, { vmdef: { ...def, vlanid: 7 } });
+    assert.match(text, /it would be left without a snapshot job/);
+  });
+
+  await t.step("a job that cannot be read may be lost by another name or tag", async () => {
+    const path = `/vms/${await uuidOf("mail")}`;
+    const job = `${scene.host.root.path}/.virtxd/backup-jobs/${BY_NAME.keyOf("daily")}`;
+    await Deno.writeTextFile(`${job}/999.json`, JSON.stringify({ value: "damaged" }));
+    const { def } = await admin.does(`GET ${path}`);
+    const refusals = [
+      await admin.send(`POST ${path}/tags`, { remove: ["env"] }),
+      await admin.send(`PUT ${path}`, { vmdef: { ...def, name: "post" } }),
+    ];
+    for (const { text } of refusals) assert.match(text, /a job or a firewall group may be lost.*--yes/);
+    await admin.does(`PUT ${path}`, { vmdef: { ...def, description: "No selector reads this" } });
+    await admin.does(`POST ${path}/tags`, { set: [{ name: "further", value: "tag" }] });
+    await admin.does(`POST ${path}/tags`, { remove: ["env"] }, ACCEPT);
   });
 });

@@ -5,6 +5,7 @@ import { sharedSettings } from "./backup_flags.ts";
 import { pathOfPool } from "../../../cli/changes/disk_pools.ts";
 import { coverageIn } from "../../../cli/changes/job_input.ts";
 import { jobView, reportJob } from "../../../cli/changes/job_output.ts";
+import { sendConfirmingLosses } from "../../../cli/changes/losses.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -30,7 +31,7 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
     fullevery: countOf(input.string("full-every"), "--full-every"),
     testdays: countOf(input.string("test-days"), "--test-days"),
   };
-  showWarning(context, await cluster.send("PUT /backup-jobs/{name}", { name, body }));
+  showWarning(context, await sendConfirmingLosses(context, name, "PUT /backup-jobs/{name}", { name, body }));
   reportJob(context.printer, name, (await cluster.call("GET /backup-jobs")).items);
   return ExitCode.ok;
 }

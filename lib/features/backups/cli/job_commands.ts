@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Argument, Command, Flag } from "../../../cli/core/command.ts";
-import { WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
+import { ACCEPT_UNPROTECTED_FLAG, WAIT_FLAGS, YES_FLAG } from "../../../cli/commands/common.ts";
 import { COVERAGE_FLAGS, ENABLE_FLAGS, JOB, retentionFlags } from "../../../cli/commands/jobs.ts";
 
 const TARGET: Argument = { name: "target", summary: "The name of the target", kind: "word" };
@@ -90,6 +90,7 @@ export const BACKUP_JOB_COMMANDS: readonly Command[] = [
       { name: "allow-stall", summary: "Run without staging space; a hung pool then stalls the guest" },
       { name: "no-allow-stall", summary: "Fail instead (default)" },
       ...ENABLE_FLAGS,
+      ACCEPT_UNPROTECTED_FLAG,
     ],
     examples: [{
       command: "virtx backup job set nightly --all --schedule 02:30 --keep-daily 7 --pool /vms",

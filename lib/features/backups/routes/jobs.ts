@@ -110,6 +110,7 @@ export function addBackupJobOperations(
     id: "BackupJobSet",
     method: "put",
     summary: "Create or change a backup job",
+    protection: edits.protection,
     exists: (now) => now !== undefined,
     description:
       "Omitted fields keep their values, also within keep. But selector without only clears only. " +

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { ACCEPT_UNPROTECTED_FLAG } from "../../../cli/commands/common.ts";
 import type { Argument, Command, Flag } from "../../../cli/core/command.ts";
 
 const NETWORK: Argument = { name: "name", summary: "The name of the network", kind: "word" };
@@ -141,7 +142,7 @@ export const NETWORK_COMMANDS: readonly Command[] = [
     description:
       "Omitted flags keep their values. A list replaces the old one, except for the devices of hosts.",
     arguments: [NETWORK],
-    flags: SETTINGS,
+    flags: [...SETTINGS, ACCEPT_UNPROTECTED_FLAG],
     examples: [{ command: "virtx network update lan --no-nat", summary: "Cut it off from the internet" }],
     load: network("update"),
   },
@@ -273,6 +274,7 @@ export const FIREWALL_COMMANDS: readonly Command[] = [
     flags: [
       ...RULES,
       ...RULES.map((flag) => ({ ...flag, name: `remove-${flag.name}`, summary: `Undo --${flag.name}` })),
+      ACCEPT_UNPROTECTED_FLAG,
     ],
     examples: [{
       command: "virtx firewall update web --in tcp:22@10.0.0.0/8",

@@ -2,6 +2,7 @@
 import type { FirewallGroup } from "../../../model/api.gen.ts";
 import { parseRule, ruleLists } from "./firewall_rules.ts";
 import { editedList, ifUnchanged, reportChange } from "./network_change.ts";
+import { sendConfirmingLosses } from "../../../cli/changes/losses.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -26,7 +27,8 @@ export async function create(context: Context, input: Input): Promise<ExitCode> 
 export async function update(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name"), cluster = await context.cluster();
   const old = await cluster.send("GET /firewalls/{name}", { name }), body = edited(old.body, input);
-  const reply = await cluster.send("PUT /firewalls/{name}", { name, body, ...ifUnchanged(old) });
+  const request = { name, body, ...ifUnchanged(old) };
+  const reply = await sendConfirmingLosses(context, name, "PUT /firewalls/{name}", request);
   const limitsOut = ({ rules = [] }: typeof body): boolean =>
     rules.some(({ direction }) => direction === "out");
   const isOpened = limitsOut(old.body) && !limitsOut(body);

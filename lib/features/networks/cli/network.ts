@@ -5,6 +5,7 @@ import type { BodyOf } from "../../../client/routes.ts";
 import type { ManagedNetwork } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { ifUnchanged, reportChange } from "./network_change.ts";
+import { sendConfirmingLosses } from "../../../cli/changes/losses.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -38,7 +39,8 @@ export async function create(context: Context, input: Input): Promise<ExitCode> 
 export async function update(context: Context, input: Input): Promise<ExitCode> {
   const name = input.required("name"), cluster = await context.cluster();
   const old = await cluster.send("GET /networks/{name}", { name }), body = settings(input, old.body);
-  const reply = await cluster.send("PUT /networks/{name}", { name, body, ...ifUnchanged(old) });
+  const request = { name, body, ...ifUnchanged(old) };
+  const reply = await sendConfirmingLosses(context, name, "PUT /networks/{name}", request);
   return reportChange(context, name, "updated", reply);
 }
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { ETAG, tagged } from "../../../api/pipeline/object_change.ts";
+import type { Protection } from "../../../api/pipeline/object_losses.ts";
 import { respondJson } from "../../../http/respond.ts";
 import { type Effect, widening } from "../../../model/effect.ts";
 import { allWarnings } from "../../../model/message.ts";
@@ -10,6 +11,7 @@ import { flag, int32, text, Uuid } from "../../../wire/fields.ts";
 import {
   DenyRuleSchema,
   DescribedRuleSchema,
+  type Firewall,
   FirewallSchema,
   GroupName,
   type Network,
@@ -84,6 +86,17 @@ function newUsers(before: unknown, after: unknown): readonly Effect[] {
   return users.filter((user) => !had.includes(user))
     .map((user) => widening(/^(team|group):/.test(user) ? user : `user:${user}`, "network", name));
 }
+
+/** Another group takes the place of the former. Even one that is missing does, since it closes the NICs. */
+const NETWORK_GROUP: Protection<Network> = {
+  noun: "network",
+  baseline: (before, after) => before.firewall && !after.firewall ? before : undefined,
+};
+
+const GROUP_TAGS: Protection<Pick<Firewall, "tags">> = {
+  noun: "firewall group",
+  baseline: (before, after) => before.tags.some((tag) => !after.tags.includes(tag)) ? before : undefined,
+};
 
 /** Operations on managed networks and firewall groups. Any host answers. */
 export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrants): void {
@@ -194,6 +207,7 @@ export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrant
     routes.addChange({
       id: `Network${id}`,
       kind: { ...NETWORKS, widenings: newUsers },
+      protection: method === "put" ? NETWORK_GROUP : undefined,
       method,
       path: "/networks/{name}",
       summary: `Create a managed network${rest}`,
@@ -207,6 +221,7 @@ export function addNetworkOperations(routes: NetworkRoutes, grants: NetworkGrant
     routes.addChange({
       id: `Firewall${id}`,
       kind: FIREWALLS,
+      protection: method === "put" ? GROUP_TAGS : undefined,
       method,
       path: "/firewalls/{name}",
       summary: `Create a firewall group${rest}`,

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { problemsIfKnown, withProblems } from "../../../cli/views/object_problems.ts";
 import { coverageIn, retentionIn } from "../../../cli/changes/job_input.ts";
+import { sendConfirmingLosses } from "../../../cli/changes/losses.ts";
 import type { Context } from "../../../cli/core/command.ts";
 import { ExitCode } from "../../../cli/core/exit_code.ts";
 import type { Input } from "../../../cli/core/input.ts";
@@ -14,7 +15,7 @@ export async function set(context: Context, input: Input): Promise<ExitCode> {
   // Each way to choose the VMs replaces the other, unless both are given.
   const only = coverage.only ?? (coverage.selector && []);
   const body = { ...retentionIn(input), ...coverage, only };
-  await cluster.call("PUT /snapshot-jobs/{name}", { name, body });
+  await sendConfirmingLosses(context, name, "PUT /snapshot-jobs/{name}", { name, body });
   reportJob(context.printer, name, (await cluster.call("GET /snapshot-jobs")).items);
   return ExitCode.ok;
 }

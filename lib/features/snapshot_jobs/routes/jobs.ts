@@ -73,6 +73,7 @@ export function addSnapshotJobOperations(
     id: "SnapshotJobSet",
     method: "put",
     summary: "Create or change a snapshot job",
+    protection: edits.protection,
     description:
       "Omitted fields keep their values, also within keep. A new job needs schedule, and selector or only. " +
       `The counts in keep add up to at most ${KEEP_MAX}.`,

@@ -92,7 +92,7 @@ Deno.test("a running guest's backup never decrypts a disk, fills its pool or sto
     await desk.must("virtx backup job set dbs --selector name=shop --pool /vms --schedule '0 0 29 2 *'");
     await desk.must("virtx backup job run dbs");
     await desk.shows("virtx backup list shop -o wide", /job dbs/);
-    await desk.shows("virtx vm update shop --name pg && virtx backup job run dbs && echo done", /done/);
+    await desk.shows("virtx vm update shop --name pg --yes && virtx backup job run dbs && echo done", /done/);
     await desk.shows("virtx problem list", /^(?=[^]*backup_job_empty)(?=[^]*backup_uncovered +.*pg)/);
     await desk.must("virtx backup job set dbs --selector name=pg");
     await desk.shows("virtx problem list", /^(?![^]*backup_(job_empty|uncovered))/);

@@ -177,8 +177,8 @@ Deno.test("real packets agree with firewall explain, whatever changes", async ()
       model.rules.delete(removal);
       return virtx(`firewall update ${removal}`);
     },
-    tag: (vm) => virtx(`vm update ${vm.name} --custom role=${vm.role = pick([...GROUPS, "none"])}`),
-    networkGroup: () => virtx(`network update lan --firewall ${model.lanGroup = pick(["green", "none"])}`),
+    tag: (vm) => virtx(`vm update ${vm.name} -y --custom role=${vm.role = pick([...GROUPS, "none"])}`),
+    networkGroup: () => virtx(`network update lan -y --firewall ${model.lanGroup = pick(["green", "none"])}`),
     nicGroup: (vm) => setNic(vm, vm.defined.network),
     moveNic: (vm) => setNic(vm, vm.defined.network === "lan" ? "far" : "lan"),
     async migrate(vm) {

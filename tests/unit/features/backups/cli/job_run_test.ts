@@ -26,7 +26,7 @@ Deno.test("a backup job names its VMs, and run --wait reports each", async () =>
   assert.equal(await results(), first.replaceAll("completed", "unchanged"));
 
   await Deno.remove(root.at("ds/b/disk0.qcow2"));
-  await virtx("backup job set j --vm b --vm c");
+  await virtx("backup job set j --vm b --vm c --yes");
   assert.match(await results(1), /^b failed .*does not exist\nc completed /);
 
   const file = root.at("job.yaml");
