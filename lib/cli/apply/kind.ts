@@ -111,6 +111,8 @@ export interface Step {
   readonly needs?: readonly Need[];
   /** Parts that it removes, which the user has to confirm. */
   readonly removes?: readonly string[];
+  /** Filled in by its check: the losses for which the cluster would refuse it, unless the user confirms. */
+  readonly losses?: readonly string[];
   /** Why it is left for a later run. */
   skipped?: string | undefined;
   /** Asks the cluster whether it would accept the step. @throws VirtxError */

@@ -4,6 +4,7 @@ import { fieldIssue, ignoring, VirtxError } from "../../model/error.ts";
 import { didYouMean } from "../../model/suggest.ts";
 import { once } from "../../std/once.ts";
 import { carryOut, type ChangeOptions } from "../changes/change.ts";
+import { isUnacceptedLoss, lossesOfEdit } from "../changes/losses.ts";
 import type { Outcome } from "../changes/outcome.ts";
 import {
   diffFields,
@@ -155,15 +156,21 @@ export function namedObject<Item extends Listed>(kind: string, api: ObjectApi<It
         if (stack ?? (!now && owner)) await setStack(name, stack ?? "");
         return outcome;
       };
+      const losses: string[] = [];
+      const dryRun = (): Promise<unknown> =>
+        cluster.dryRun(request).catch(async (error) => {
+          if (!isUnacceptedLoss(error)) throw error;
+          losses.push(...await lossesOfEdit(cluster, request));
+        });
       const check = (): Promise<unknown> =>
-        cluster.dryRun(request).catch((error) => {
+        dryRun().catch((error) => {
           const issues = error instanceof VirtxError && error.kind === "invalid" ? error.issues : [];
           requireNone(
             issues.map(({ field, message }) => ({ field: api.inFile?.(field, fields) ?? field, message })),
           );
           throw error;
         });
-      return { ...common, action: now ? "update" : "create", check, phases: { create: run } };
+      return { ...common, action: now ? "update" : "create", losses, check, phases: { create: run } };
     }
 
     async function planDeletion(name: string): Promise<Step> {

@@ -22,6 +22,11 @@ export function networkNeeds({ nets }: Vmdef): readonly Need[] {
   });
 }
 
+/** Whether earlier steps may change which firewall groups a VM has, so that its losses are not known yet. */
+export function awaitsGroups(site: Site): boolean {
+  return site.planned.keys().some((id) => /^(firewall|network)\//.test(id) && isAwaited(site, id));
+}
+
 /** A definition without the images and pools that do not exist yet. */
 export function asOfToday(site: Site, def: Vmdef): Vmdef {
   const [osdisk = def.osdisk, ...disks] = allDisks(def).map((disk, at): Disk => {

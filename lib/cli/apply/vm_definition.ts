@@ -11,6 +11,7 @@ import { allDisks, type CustomField, isWritten, type Vmdef } from "../../model/v
 import { carryOut, type ChangeOptions } from "../changes/change.ts";
 import { requireNewName } from "../changes/creation.ts";
 import { hostForNewVm } from "../changes/host_choice.ts";
+import { lossesOfUpdate } from "../changes/losses.ts";
 import { updating, withFreePaths } from "../changes/update.ts";
 import { diffDefinitions, type Difference } from "../definition/diff.ts";
 import { ExistingVm } from "../definition/existing_vm.ts";
@@ -27,7 +28,7 @@ import {
   type Step,
   type VmPlan,
 } from "./kind.ts";
-import { asOfToday, networkNeeds, verdictToday } from "./prerequisites.ts";
+import { asOfToday, awaitsGroups, networkNeeds, verdictToday } from "./prerequisites.ts";
 import { settle } from "./settle.ts";
 import { UNKNOWN_MIB, usesNewImage, type VmFile } from "./vm_file.ts";
 import { type Handover, handOver } from "../../model/definition/kept_disks.ts";
@@ -232,13 +233,21 @@ export async function planUpdate(
     if (read.tag) await untilInherited(plan, request, options);
     return await carryOut(request, options);
   };
+  const losses: string[] = [];
+  const check = async (): Promise<void> => {
+    if (!read.tag) return; // a host without ETags would ignore dry_run
+    const verdict = await verdictToday(site, def, replacing, inherited);
+    requireFit(site, verdict, name, file);
+    if (!verdict.losses?.length || awaitsGroups(site)) return;
+    // That verdict also counts what the ETag of the real request covers.
+    losses.push(...await lossesOfUpdate(site.cluster, replacing(asOfToday(site, def))));
+  };
   return {
     ...common,
     action: "update",
     removes: removals.map(({ what }) => what),
-    // A host without ETags would ignore dry_run.
-    check: async () =>
-      read.tag && requireFit(site, await verdictToday(site, def, replacing, inherited), name, file),
+    losses,
+    check,
     phases: { change },
   };
 }

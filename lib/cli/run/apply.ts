@@ -74,12 +74,11 @@ export async function run(
       }
       return changing.length > 0 ? ExitCode.refused : ExitCode.ok;
     }
-    const losses = due.flatMap((step) =>
-      step.action === "delete" ? idOf(step) : step.removes?.map((what) => `${what} from ${idOf(step)}`) ?? []
-    );
-    const isAgreed = losses.length === 0 || input.flag("yes");
-    if (!await confirm(context, sanitize(`Remove ${listed(losses)}?`), isAgreed)) return ExitCode.refused;
-    site.cluster.server.acceptsLosses ||= losses.length > 0; // the question has shown the effects
+    const question = questionAbout(due);
+    if (!await confirm(context, sanitize(question), question === "" || input.flag("yes"))) {
+      return ExitCode.refused;
+    }
+    site.cluster.server.acceptsLosses ||= question !== ""; // the question has shown the effects
     const code = await execute(groups, context, site, progress, lock);
     showWarnings();
     const left = due.filter((step) => progress.get(step)?.state !== "completed").map(idOf);
@@ -94,6 +93,20 @@ export async function run(
       changing,
     );
   }
+}
+
+/** Empty if the steps lose nothing. */
+function questionAbout(steps: readonly Planned[]): string {
+  const removals = steps.flatMap((step) =>
+    step.action === "delete" ? idOf(step) : step.removes?.map((what) => `${what} from ${idOf(step)}`) ?? []
+  );
+  const unprotecting = steps.flatMap((step) =>
+    step.losses?.length ? `${idOf(step)} (${step.losses.join("; ")})` : []
+  );
+  return [
+    ...removals.length > 0 ? [`Remove ${listed(removals)}?`] : [],
+    ...unprotecting.length > 0 ? [`Change ${listed(unprotecting)}?`] : [],
+  ].join(" ");
 }
 
 function recordOf(step: Planned, progress: Progress | undefined, { newVms }: Site): Record<string, unknown> {

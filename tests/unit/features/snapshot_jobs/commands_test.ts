@@ -27,13 +27,27 @@ Deno.test("snapshot jobs are set by commands and by files", async (t) => {
       return (await job("filed")).vms;
     };
     assert.equal(await covered("--selector name=web"), 2);
-    assert.equal(await covered("--vm test"), 1);
+    assert.equal(await covered("--vm test --yes"), 1);
     assert.equal(await covered("--keep-last 2"), 1);
     assert.equal(await covered("--all --exclude test"), 2);
     assert.equal((await job("filed")).id, id);
     await virtx("snapshot job delete filed");
     await converge([stack("s"), file("selector: all")]);
     assert.notEqual((await job("filed")).id, id);
+  });
+
+  await t.step("apply asks before a job or a VM's tag leaves a VM without a job", async () => {
+    const tagged = (value: string) => [vm("web", `custom: {tier: ${value}}`), file("selector: tier=db")];
+    const asked = async (files: readonly string[]) => (await apply(files, "", 64)).stderr;
+    assert.match(
+      await asked(tagged("db")),
+      /Change snapshot-job\/filed \(VMs .*web2.* left without a snapshot/,
+    );
+    assert.equal((await job("filed")).vms, 3);
+    await apply(tagged("db"), "--yes");
+    assert.match(await asked(tagged("cache")), /Change vm\/web \(it would be left without a snapshot job\)/);
+    await apply([file("selector: tier=db\nexclude: [web]")]);
+    assert.equal((await job("filed")).vms, 0);
   });
 
   await t.step("mistakes are refused", async () => {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** What the plans of all changes share, and the plan of a deletion. */
 import { idOf, type Planned, type Site } from "../../../../cli/apply/kind.ts";
-import { effectSentences, widensRights } from "../../../../model/effect.ts";
+import { effectSentences, isLoss, widensRights } from "../../../../model/effect.ts";
 import { VirtxError } from "../../../../model/error.ts";
 import { listed } from "../../../../std/listed.ts";
 import { UNKNOWN, type Values } from "../protocol/values.ts";
@@ -82,7 +82,7 @@ export async function check(
   if (step.removes?.length) {
     warnings.push(`This removes ${listed(step.removes)}. Disks are detached and kept`);
   }
-  warnings.push(...effectSentences(effects.items.filter(({ change }) => change === "lacks")));
+  warnings.push(...effectSentences(effects.items.filter(isLoss)));
   if (step.owner) warnings.push(`It is in stack "${step.owner}", so virtx apply may change or prune it`);
   if (warnings.length > 0) {
     report.warn(`About ${title}`, [...new Set(warnings)].map(withoutSubject).join("\n"));
