@@ -9,6 +9,7 @@ import { BACKUP_ROUTE, type BatchRoute } from "../../model/batch.ts";
 import { isTag } from "../../model/vm.ts";
 import { ApiError, ask } from "../live/api.ts";
 import type { Call } from "../live/calls.ts";
+import { shownFirst } from "../live/effects.ts";
 import type { VmRow } from "../live/messages.ts";
 import { cluster } from "../live/store.ts";
 import { Note } from "../parts/basics.tsx";
@@ -56,7 +57,7 @@ export function tags(selection: Selection): void {
       const remove = linesOf(values.remove);
       const body = parseTagChange(set, remove);
       return {
-        call: batchCall(vms, "POST /vms/{uuid}/tags", body, { done: "updated", parallel: 8 }),
+        call: shownFirst(batchCall(vms, "POST /vms/{uuid}/tags", body, { done: "updated", parallel: 8 })),
         words: ["vm", "tag", ...vmWords(vms), ...flags({ set, remove })],
         effects: [
           ...(body.set ?? []).map(({ name, value }) => {

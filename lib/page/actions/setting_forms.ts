@@ -3,6 +3,7 @@
 import { definitionFromFlags } from "../../cli/definition/flags.ts";
 import { isTag } from "../../model/vm.ts";
 import { call, unlessChanged } from "../live/calls.ts";
+import { shownFirst } from "../live/effects.ts";
 import type { VmRow } from "../live/messages.ts";
 import { vmWords } from "../parts/command_line.tsx";
 import { flags } from "../parts/flags.ts";
@@ -26,7 +27,7 @@ export async function tags(vm: VmRow): Promise<void> {
       const removeCustom = shown.map(({ name }) => name)
         .filter((name) => !lines.some((line) => line.startsWith(`${name.trimStart()}=`)));
       return {
-        call: updating(read, definitionFromFlags({ custom, removeCustom }, def, def)),
+        call: shownFirst(updating(read, definitionFromFlags({ custom, removeCustom }, def, def))),
         words: ["vm", "update", ...vmWords([vm]), ...flags({ custom, "remove-custom": removeCustom })],
         effects: [
           custom.length > 0 && `Set: ${custom.join(", ")}.`,

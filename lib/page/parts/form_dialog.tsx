@@ -197,7 +197,7 @@ export function FormDialog<V extends Values, Result>(props: FormProps<V, Result>
           <div class="effects" aria-busy={!!check && !verdict}>
             {fields.length > 0 && <h3>What will happen</h3>}
             <p>{advised(plan.effects.filter(Boolean).join(" "))}</p>
-            {verdict?.steps && (
+            {!!verdict?.steps?.length && (
               <ul>{verdict.steps.map((step) => <li key={step}>{advised(capitalised(step))}</li>)}</ul>
             )}
           </div>

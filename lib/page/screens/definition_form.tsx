@@ -11,6 +11,7 @@ import { DiskDevice } from "../../model/enums.ts";
 import type { FieldIssue } from "../../model/error.ts";
 import { allDisks, type Vmdef } from "../../model/vm.ts";
 import { inBackground } from "../../std/background.ts";
+import { isSameData } from "../../std/json.ts";
 import type { TaggedVm } from "../actions/definitions.ts";
 import { useAnswer, useJson } from "../live/answers.ts";
 import { ApiError, ask } from "../live/api.ts";
@@ -160,8 +161,12 @@ function LoadedForm<Changes extends object>(
     setChanges((changes) => ({ ...changes, ...more }));
     setSent(({ isBusy = false }) => ({ isBusy }));
   };
-  const canSave = body !== undefined && !isOvertaken && !sent.isBusy && cluster.isLive;
   const verdict = trial.isOutdated ? undefined : trial.value;
+  // The request accepts losses, so the dry run must have shown what a new name, tag or VLAN loses.
+  const isSelectedAnew = (["name", "custom", "vlanid"] as const)
+    .some((field) => !isSameData(draft.vmdef?.[field], seen.def[field]));
+  const canSave = body !== undefined && !isOvertaken && !sent.isBusy && cluster.isLive &&
+    (verdict !== undefined || !isSelectedAnew);
   const steps = verdict?.fits ? verdict.steps : undefined; // nothing of a refused change happens "now"
   return (
     <Form submit={() => canSave && inBackground(save())} kind="columns form">

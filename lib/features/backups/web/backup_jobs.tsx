@@ -6,6 +6,7 @@ import type { BackupJob } from "../../../model/api.gen.ts";
 import { JOB_DEFAULTS } from "../model/backup_job.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
+import { shownFirst } from "../../../page/live/effects.ts";
 import { useListed } from "../../../page/live/listed.ts";
 import { Note } from "../../../page/parts/basics.tsx";
 import { flags } from "../../../page/parts/flags.ts";
@@ -162,7 +163,9 @@ export async function editJob(old?: string): Promise<void> {
         }),
       ];
       return {
-        call: old ? change : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),
+        call: old
+          ? shownFirst(change)
+          : unlessTaken(change, name, async () => (await ask("GET /backup-jobs")).items),
         words: ["backup", "job", "set", name, ...own, ...shared.words],
         effects: !v.enabled ? ["The job does not run."] : [
           `${coveredText(v)} are backed up to ${v.pool}.`,

@@ -7,6 +7,7 @@ import { EXPLAIN } from "./explain.tsx";
 import { GroupStatus } from "./in_force.tsx";
 import { difference } from "./difference.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
+import { shownFirst } from "../../../page/live/effects.ts";
 import { useListed } from "../../../page/live/listed.ts";
 import { showForm } from "../../../page/parts/form_dialog.tsx";
 import { List, type Offer } from "../../../page/parts/list.tsx";
@@ -114,7 +115,7 @@ async function edit(old?: string): Promise<void> {
       const { name } = v, tags = linesOf(v.tags), body = { ...ruleLists(rules, had), tags };
       return {
         call: old
-          ? call("PUT /firewalls/{name}", { name, body }, read?.etag)
+          ? shownFirst(call("PUT /firewalls/{name}", { name, body }, read?.etag))
           : call("POST /firewalls/{name}", { name, body }),
         words: [
           "firewall",

@@ -4,6 +4,7 @@ import type { JSX } from "preact";
 import { counted } from "../../../cli/output/human.ts";
 import type { NetworkCheck } from "../../../model/api.gen.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
+import { shownFirst } from "../../../page/live/effects.ts";
 import { useListed } from "../../../page/live/listed.ts";
 import { parameter, setParameter } from "../../../page/live/location.ts";
 import { flags } from "../../../page/parts/flags.ts";
@@ -277,7 +278,7 @@ async function edit(old?: string): Promise<void> {
       };
       return {
         call: old
-          ? call("PUT /networks/{name}", { name, body }, read?.etag)
+          ? shownFirst(call("PUT /networks/{name}", { name, body }, read?.etag))
           : call("POST /networks/{name}", { name, body }),
         words: ["network", old ? "update" : "create", name, ...words],
         effects: [

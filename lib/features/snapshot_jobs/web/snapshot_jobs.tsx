@@ -5,6 +5,7 @@ import { counted } from "../../../cli/output/human.ts";
 import type { SnapshotJob } from "../../../model/api.gen.ts";
 import { ask } from "../../../page/live/api.ts";
 import { call, readTagged } from "../../../page/live/calls.ts";
+import { shownFirst } from "../../../page/live/effects.ts";
 import { useListed } from "../../../page/live/listed.ts";
 import { parameter } from "../../../page/live/location.ts";
 import { confirmed, unlessTaken } from "../../../page/objects/common.tsx";
@@ -108,7 +109,9 @@ async function edit(old?: string): Promise<void> {
       const change = call("PUT /snapshot-jobs/{name}", { name, body }, read?.etag);
       const words = [...coverage.words, ...retention.words];
       return {
-        call: old ? change : unlessTaken(change, name, async () => (await ask("GET /snapshot-jobs")).items),
+        call: old
+          ? shownFirst(change)
+          : unlessTaken(change, name, async () => (await ask("GET /snapshot-jobs")).items),
         words: ["snapshot", "job", "set", name, ...words],
         effects: !values.enabled ? ["The job does not run."] : [
           `${coveredText(values)} get a snapshot at each run.`,

@@ -2,6 +2,7 @@
 import type { Team } from "../../../model/api.gen.ts";
 import { batchCall } from "../../../page/actions/bulk_forms.tsx";
 import { ask } from "../../../page/live/api.ts";
+import { shownFirst } from "../../../page/live/effects.ts";
 import { cluster } from "../../../page/live/store.ts";
 import { parsed, uuidOf } from "../../../page/objects/values.ts";
 import { vmWords } from "../../../page/parts/command_line.tsx";
@@ -32,7 +33,7 @@ export function handOver(team: Team, teams: readonly Team[]): void {
         ...(await ask("POST /teams/{name}/plan", { name: team.name, body, signal })).warnings,
       ];
       return {
-        call: { ...tagging, check },
+        call: shownFirst({ ...tagging, check }),
         words: ["vm", "hand-over", ...vmWords(vms), "--team", team.name],
         effects: ["Their snapshots, backups and detached disks go with them, and other teams lose access."],
         done: "",
