@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Makes requests and objects fit for the audit log: without secrets, and of a limited size. */
 import { shownUserData } from "../model/definition/user_data.ts";
+import { HIDDEN, isSecretName, shownTagText, shownText } from "../model/secret_values.ts";
 
-const HIDDEN = "(hidden)";
 /** Field names that are secrets wherever they occur, or whose free text may have one. */
 const SECRET_FIELD =
   /^(client_secret|secret|token|key|value|hash|xml|oem|ca|authority|trust|seed|invitation)$|passw|passcode|digest$/i;
-/** Names that users give to a custom field with a secret. */
-const SECRET_NAME = /passw|passphrase|secret|token|credential|(api|private|access).?key/i;
 const TEXT_MAX = 4_096;
 const DEPTH_MAX = 12;
 
@@ -47,9 +45,7 @@ function fitted(object: unknown, charactersMax: number): Values | undefined {
 function cleaned(value: unknown, limit: number, path: readonly string[]): unknown {
   if (typeof value === "string") {
     // A preset has its tags as name=value.
-    const tag = path.at(-2) === "custom" ? /^[^=]*=/.exec(value)?.[0] : undefined;
-    const shown = tag && SECRET_NAME.test(tag) ? tag + HIDDEN : value;
-    const text = shown.includes("-----BEGIN") ? HIDDEN : withoutUrlSecrets(shown);
+    const text = shownText(path.at(-2) === "custom" ? shownTagText(value) : value);
     return text.length > limit ? `${text.slice(0, limit)}…` : text;
   }
   if (typeof value !== "object" || value === null) return value;
@@ -57,7 +53,7 @@ function cleaned(value: unknown, limit: number, path: readonly string[]): unknow
   if (Array.isArray(value)) {
     return value.slice(0, limit / 2).map((item) => cleaned(item, limit, [...path, ""]));
   }
-  const isPlainTag = path.includes("custom") && !SECRET_NAME.test(String(Object(value).name));
+  const isPlainTag = path.includes("custom") && !isSecretName(String(Object(value).name));
   return Object.fromEntries(
     Object.entries(value).map(([key, field]) => {
       const isSecret = field && SECRET_FIELD.test(key) && !(key === "value" && isPlainTag);
@@ -66,14 +62,4 @@ function cleaned(value: unknown, limit: number, path: readonly string[]): unknow
       return [key, Array.isArray(field) ? [HIDDEN] : HIDDEN];
     }),
   );
-}
-
-/** Hides the logins of the URLs in a text, and their queries, which sign downloads. */
-export function withoutUrlSecrets(text: string): string {
-  return text.replace(/:\/\/[^\s"]+/g, (url) => {
-    // An unescaped ? in a password looks like the start of a query.
-    if (/^[^?]*\?.*@/.test(url)) return `://${HIDDEN}`;
-    const [address = "", query] = url.split("?", 2);
-    return address.replace(/^:\/\/.*@/, `://${HIDDEN}@`) + (query === undefined ? "" : `?${HIDDEN}`);
-  });
 }

@@ -3,6 +3,7 @@ import { type Column, type Labelled, type Labels, labelsText, type Metrics } fro
 import type { BlockStats, NetStats } from "../libvirt/bindings/stats.ts";
 import type { GuestFileSystem } from "../model/api.gen.ts";
 import { Runstate } from "../model/enums.ts";
+import { shownTag } from "../model/secret_values.ts";
 import type { HostMonitor, LocalDomain } from "./monitor.ts";
 import type { GuestCounters } from "./usage.ts";
 
@@ -68,10 +69,10 @@ export function addVmMetrics(
       }
     };
   const customLabels = ({ summary }: LocalDomain) =>
-    Object.fromEntries(custom.map((name) => [
-      `custom_${name.replaceAll(/\W/g, "_")}`,
-      summary.custom.find((field) => field.name === name)?.value.slice(0, LABEL_MAX) ?? "",
-    ]));
+    Object.fromEntries(custom.map((name) => {
+      const tag = summary.custom.find((field) => field.name === name);
+      return [`custom_${name.replaceAll(/\W/g, "_")}`, tag ? shownTag(tag).value.slice(0, LABEL_MAX) : ""];
+    }));
 
   metrics.gauge(
     "virtxd_vm_info",

@@ -15,9 +15,6 @@ export type VideoModel = (typeof VIDEO_MODELS)[number];
 /** The strings of the SMBIOS structure "System Information" (DMTF DSP0134 §7.2), by libvirt's names. */
 export const SMBIOS_FIELDS = ["manufacturer", "product", "version", "serial", "sku", "family"] as const;
 
-/** Stands for an OEM string that the user may not read. */
-export const HIDDEN_OEM = "(hidden)";
-
 /** What the firmware tells the guest about its machine. `oem` are the "OEM Strings" (§7.12). */
 export type Smbios =
   & { readonly [Name in (typeof SMBIOS_FIELDS)[number]]?: string | undefined }

@@ -16,6 +16,7 @@ import type { OpenStream } from "../pipeline/exchange.ts";
 import type { ApiPorts } from "../pipeline/feature_ports.ts";
 import { PrivateEvents } from "./private_events.ts";
 import { EventLog } from "./event_log.ts";
+import { secretsHiddenFrom, withoutSecrets } from "../privacy/hidden_secrets.ts";
 import {
   type EventFilter,
   type FeedEvent,
@@ -214,8 +215,10 @@ export class EventFeed implements Disposable {
   /** A stream has to end if its user may see less. One that may see more goes on with a `resync`. */
   #follow(stream: Stream, user: User): boolean {
     if (!seesAllOf(user, stream.principal)) return false;
-    if (seesAllOf(stream.principal, user)) return true;
+    const seesSame = seesAllOf(stream.principal, user);
+    // Its role and scope also decide which secrets it reads.
     stream.principal = user;
+    if (seesSame) return true;
     stream.views = this.#viewsFor(user);
     stream.isResyncDue = true;
     this.#wake();
@@ -289,7 +292,7 @@ export class EventFeed implements Disposable {
       let event = log.at(++stream.sent);
       for (const view of stream.views) event &&= view.take(event);
       if (event && isWanted(event, stream.filter)) {
-        text += `event: ${event.type}\ndata: ${event.render(stream.filter)}\n${this.#mark(stream.sent)}`;
+        text += `event: ${event.type}\ndata: ${shownData(event, stream)}\n${this.#mark(stream.sent)}`;
       }
     }
     // A client that wants few events gets a new id as well. Otherwise its last one might be lost when it
@@ -325,4 +328,11 @@ export class EventFeed implements Disposable {
     this.#heartbeat?.[Symbol.dispose]();
     this.#heartbeat = undefined;
   }
+}
+
+/** The JSON of an event, without the secrets that the stream's user may not read. */
+function shownData({ entry, render }: FeedEvent, { filter, principal }: Stream): string {
+  const hides = secretsHiddenFrom(principal);
+  // The JSON of a VM may lack the tag that puts it into the user's scope.
+  return hides ? withoutSecrets(render(filter), (vm) => hides(entry ?? vm)) : render(filter);
 }

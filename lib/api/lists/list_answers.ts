@@ -29,10 +29,9 @@ export interface ListSource<Query, Entry extends { readonly uuid: string }> {
   /** Adds the parts that can change while the entry stays the same. They may be some seconds old. */
   readonly complete: (item: string, entry: Entry, query: Query) => string;
   /**
-   * Whether the query changes how items look. Otherwise the JSON of an item is cached as long as its entry
-   * lives.
+   * Whether the query changes how an item looks. Otherwise its JSON is cached as long as its entry lives.
    */
-  readonly isSpecial?: (query: Query) => boolean;
+  readonly isSpecial?: (entry: Entry, query: Query) => boolean;
 }
 
 interface Body<Entry extends { readonly uuid: string }> {
@@ -133,11 +132,12 @@ export class ListAnswers<Query, Entry extends { readonly uuid: string }> {
   #make(query: Query, version: number, now: number, before: Body<Entry> | undefined): Body<Entry> {
     const { search, complete, isSpecial } = this.#source;
     const { items, next } = search(query);
-    const render = isSpecial?.(query) ? this.#source.render : this.#renderOnce;
+    const render = (entry: Entry): string =>
+      isSpecial?.(entry, query) ? this.#source.render(entry, query) : this.#renderOnce(entry, query);
     const list = new ListBody(
       items,
       tailOf(next),
-      (entry) => complete(render(entry, query), entry, query),
+      (entry) => complete(render(entry), entry, query),
       before?.list,
     );
     return { version, completedMs: before?.completedMs ?? now, list, next };

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { BATCH_ITEM } from "../../http/preferences.ts";
 import type { AuditEvent, AuditTrail } from "../../access/audit_trail.ts";
-import { auditedObject, withoutUrlSecrets } from "../../access/audit_values.ts";
+import { auditedObject } from "../../access/audit_values.ts";
+import { withoutUrlSecrets } from "../../model/secret_values.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Metrics } from "../../diagnostics/metrics.ts";

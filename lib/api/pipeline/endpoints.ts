@@ -8,7 +8,6 @@ import { type RiskOf, withDryRun } from "./dry_run.ts";
 import type { BodyReader } from "../../http/body.ts";
 import { problemResponse } from "../../http/problem.ts";
 import { ALWAYS_RESPONSIVE, type Responsive } from "../../posix/files.ts";
-import { hidingOemStrings } from "./oem_guard.ts";
 import type { PrivacyGuard } from "./privacy_guard.ts";
 import type { Auditing } from "./auditing.ts";
 import { authorize } from "./authorization.ts";
@@ -22,6 +21,7 @@ import { onStorage } from "./on_storage.ts";
 import type { Access, Input, Operation, OperationHandler } from "./operation.ts";
 import type { Rights } from "./rights.ts";
 import type { Routing } from "./routing.ts";
+import { hidingSecrets } from "./secrets_guard.ts";
 import { serveOperation } from "./serve_operation.ts";
 import type { TokenGuard } from "./token_guard.ts";
 import { detached, type TrackedInput } from "./tracked_input.ts";
@@ -161,11 +161,7 @@ export class Endpoints {
           operation,
           input,
           () =>
-            hidingOemStrings(
-              operation.id,
-              input.exchange.principal,
-              () => this.#guard.answer(operation, input, handler),
-            ),
+            hidingSecrets(operation.id, input.exchange, () => this.#guard.answer(operation, input, handler)),
         ),
     );
   }

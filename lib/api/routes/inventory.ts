@@ -7,12 +7,14 @@ import { settlesWithin } from "../../std/timeout.ts";
 import type { LeaseUseCases } from "./leases.ts";
 import { unknownHost, unknownVm } from "../../model/error_texts.ts";
 import { privateScope, visibleHosts } from "../../model/access/principal.ts";
+import { shownTag } from "../../model/secret_values.ts";
 import type { Endpoints } from "../pipeline/endpoints.ts";
 import { HOST_FILTER, VM_FILTER } from "../../wire/filter_body.ts";
 import { addressesOf, type AddressSources } from "../lists/list_addresses.ts";
 import { ListAnswers } from "../lists/list_answers.ts";
 import { completeHost, completeVm, type MemberOf, renderHost, renderVm } from "../lists/list_items.ts";
 import type { Answer } from "../pipeline/operation.ts";
+import { secretsHiddenFrom, withShownTags } from "../privacy/hidden_secrets.ts";
 import { respondBriefly, respondJson } from "../../http/respond.ts";
 import { HostAnswerSchema, HostListSchema } from "../schema/hosts.ts";
 import { HostListQuery, toHostQuery, toVmQuery, VmListQuery } from "../schema/queries.ts";
@@ -51,10 +53,11 @@ export function addInventoryOperations(
     version: () => inventory.vmTable.version + inventory.contests,
     completionVersion: () => inventory.contests,
     search: (query) => searchVms(inventory, query),
-    render: (vm, query) => renderVm(vm, query.custom, query.isFull),
+    render: (vm, query) => renderVm(query.asShown?.(vm) ?? vm, query.custom, query.isFull),
     complete: (item, vm, { hosts }) =>
       completeVm(item, inventory.seen(vm.host), inventory.otherHostsOf(vm, hosts)),
-    isSpecial: (query) => query.custom !== undefined || query.isFull,
+    isSpecial: (vm, { custom, isFull, asShown }) =>
+      custom !== undefined || isFull || (asShown?.(vm) ?? vm) !== vm,
   }, clock);
   const hosts = new ListAnswers<HostQuery, HostEntry>({
     path: "/hosts",
@@ -75,7 +78,9 @@ export function addInventoryOperations(
     summary: "List the VMs of the cluster",
     description: PAGES,
     query: VmListQuery,
-    at: ({ query: { view } }) => view,
+    // Another host would not know which secrets the user may test.
+    at: ({ query, exchange }) =>
+      testsSecret(query) && secretsHiddenFrom(exchange.principal) ? undefined : query.view,
     filter: VM_FILTER,
     answers: {
       200: { description: "The VMs that match all filters", schema: VmListSchema, headers: LIST_HEADERS },
@@ -85,8 +90,11 @@ export function addInventoryOperations(
   }, ({ request, query, exchange }) => {
     const hosts = visibleHosts(exchange.principal);
     const scope = privateScope(exchange.principal);
-    const wanted = { ...toVmQuery(query), hosts, scope, isFull: query.fields === "full" };
-    const seen = scope ? JSON.stringify(scope) : hosts?.join();
+    const hides = secretsHiddenFrom(exchange.principal);
+    const asShown = hides && ((vm: VmEntry): VmEntry => withShownTags(vm, hides));
+    const wanted = { ...toVmQuery(query), hosts, scope, asShown, isFull: query.fields === "full" };
+    const user = exchange.principal?.kind === "user" ? exchange.principal : undefined;
+    const seen = scope || hides ? JSON.stringify([user?.role, user?.scope]) : hosts?.join();
     if (query.addresses !== "true") return vms.answer(request, wanted, seen);
     return vms.answerWith(request, wanted, async (entries) => {
       const addresses = await addressesOf(entries, o, request.signal);
@@ -162,4 +170,10 @@ export function addInventoryOperations(
       ...(storageavailable !== undefined && { storageavailable }),
     });
   });
+}
+
+/** Whether the filter of a VM list has a value that would be hidden in a tag. */
+function testsSecret(query: Parameters<typeof toVmQuery>[0]): boolean {
+  const { "custom.name": name = "", "custom.value": value = "" } = query;
+  return shownTag({ name, value }).value !== value;
 }

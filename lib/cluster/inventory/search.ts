@@ -42,6 +42,8 @@ export interface VmQuery extends PageOptions<VmKey> {
   readonly vlanid?: number | undefined;
   /** A custom field with this name and, if given, this value. */
   readonly custom?: { readonly name: string; readonly value?: string | undefined } | undefined;
+  /** A VM as the user may read it, so that no filter tests a guess at a secret. By default it is whole. */
+  readonly asShown?: ((vm: VmEntry) => VmEntry) | undefined;
   /** Entries not newer than this. */
   readonly ts?: number | undefined;
 }
@@ -73,7 +75,7 @@ export interface HostQuery extends PageOptions<HostKey> {
 
 /** Returns a page of the matching VMs. @throws VirtxError `invalid` if the cursor is not for this sort */
 export function searchVms(inventory: Inventory, query: VmQuery): Page<VmEntry> {
-  const { name, host, hosts, scope, runstate, lastrunstate, cstate, vlanid, custom, ts } = query;
+  const { name, host, hosts, scope, runstate, lastrunstate, cstate, vlanid, custom, asShown, ts } = query;
   const matches = (vm: VmEntry) =>
     (runstate === undefined || vm.runstate === runstate) &&
     (lastrunstate === undefined || vm.lastrunstate === lastrunstate) &&
@@ -81,7 +83,7 @@ export function searchVms(inventory: Inventory, query: VmQuery): Page<VmEntry> {
     (ts === undefined || vm.ts <= ts) &&
     (hosts === undefined || hosts.includes(vm.host)) &&
     (scope === undefined || isInScope(vm, scope)) &&
-    matchesDefinition(vm, query);
+    matchesDefinition(custom && asShown ? asShown(vm) : vm, query);
   const isFiltered = [name, hosts, scope, runstate, lastrunstate, cstate, vlanid, custom, ts].some((filter) =>
     filter !== undefined
   );

@@ -4,12 +4,13 @@ import { given } from "../../std/given.ts";
 import { DiskDevice, DiskManagement, DiskProvisioning } from "../enums.ts";
 import { VirtxError } from "../error.ts";
 import { safe } from "../message.ts";
-import { type CloudInit, type CustomField, type Disk, isTag, isWritten, type Vmdef } from "../vm.ts";
+import { type CloudInit, type CustomField, type Disk, isTag, isWritten, tagsIn, type Vmdef } from "../vm.ts";
 import { unlessEmpty } from "./cloud_init.ts";
 import { newPath, provisioningAt } from "./new_paths.ts";
 import { LEASE_FIELD } from "../lease.ts";
 import { UNFILTERED_FIELD } from "./unfiltered_nics.ts";
 import { DRAIN_FIELD, RULE_FIELDS, rulesOf } from "../placement_rules.ts";
+import { shownTag } from "../secret_values.ts";
 import { STACK_FIELD } from "../stack.ts";
 import { BACKUP_FIELDS, BACKUP_PLAIN_FIELD, backupRuleOf } from "../storage/backup.ts";
 import { IMAGE_FIELD } from "../storage/image.ts";
@@ -80,8 +81,8 @@ export const INHERITANCE: readonly Setting[] = [
     isField: isTag,
     heirs: ALL,
     note(original, copy) {
-      const tags = copy.custom.filter(isTag).map(({ name, value }) => `${name}=${value}`).map(quoteIfNeeded)
-        .join(", ");
+      // Viewers read it as the warning of an operation.
+      const tags = tagsIn(copy.custom.filter(isTag).map(shownTag)).map(quoteIfNeeded).join(", ");
       return original.custom.some(isTag) && tags &&
         `the copy keeps the tags that jobs and firewalls select by: ${tags}`;
     },

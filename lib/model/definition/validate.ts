@@ -30,6 +30,7 @@ import {
 } from "../limits.ts";
 import { EXTRA_IPS_MAX, GROUP_NAME, networkOf, NIC_GROUPS_MAX } from "../network.ts";
 import { duplicates, Issues, nameProblem, textProblem, UNPRINTABLE } from "../rules.ts";
+import { hasPlaceholder } from "../secret_values.ts";
 import { isDeviceSetting, withoutSettings } from "./settings.ts";
 import { isShapeLimit } from "./shape_limits.ts";
 import { startRuleProblem } from "./start_order.ts";
@@ -336,6 +337,11 @@ function validateCustom(issues: Issues, custom: readonly CustomField[]): void {
       `custom[${position}].value`,
       textProblem(field.value, CUSTOM_VALUE_MAX) ?? ruleProblem(field) ?? startRuleProblem(field) ??
         backupRuleProblem(field),
+    );
+    issues.check(
+      !hasPlaceholder(field.value),
+      `custom[${position}].value`,
+      "has a placeholder for a secret; export the VM as its owner",
     );
   }
   for (const position of duplicates(custom.map((field) => field.name))) {

@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { BOOT_NAME } from "./boot_order.ts";
 import { entryOf, HARDWARE_FIELDS, isSet } from "../vm_fields.ts";
-import { GIANT_PAGE_MIB, HARDWARE_ITEMS_MAX, HIDDEN_OEM, type Smbios } from "../hardware.ts";
+import { GIANT_PAGE_MIB, HARDWARE_ITEMS_MAX, type Smbios } from "../hardware.ts";
 import { MAPPING_NAME, MAPPING_NAME_RULE } from "../cluster/mapping.ts";
 import { LABEL, LABEL_RULE } from "../placement_rules.ts";
 import { duplicates, type Issues, nameProblem } from "../rules.ts";
+import { HIDDEN } from "../secret_values.ts";
 import type { Vmdef } from "../vm.ts";
 import { formatSize } from "../sizes.ts";
 import { userDataProblem } from "./user_data.ts";
@@ -64,7 +65,7 @@ function validatePages(issues: Issues, { hugepage_size: size, memory, cpudef }: 
 
 function validateSmbios(issues: Issues, { oem = [], ...strings }: Smbios): void {
   issues.check(oem.length <= HARDWARE_ITEMS_MAX, "smbios", `must have at most ${HARDWARE_ITEMS_MAX} oem`);
-  issues.check(!oem.includes(HIDDEN_OEM), "smbios", "has a placeholder for oem; export the VM as its owner");
+  issues.check(!oem.includes(HIDDEN), "smbios", "has a placeholder for oem; export the VM as its owner");
   for (const [name, text = ""] of [...Object.entries(strings), ...oem.map((text) => ["oem", text])]) {
     // Other hosts would take it for a path, and refuse the definition (domain_xml/checks/trust.ts).
     const problem = text.startsWith("/") ? 'must not begin with "/"' : nameProblem(text, SMBIOS_TEXT_MAX);

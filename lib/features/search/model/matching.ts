@@ -2,7 +2,8 @@
 /** What a query matches, and in which order the results come. Pure. */
 import type { SearchResult } from "../../../model/api.gen.ts";
 import { Subnet } from "../../../model/definition/subnet.ts";
-import { isTag, type Vmdef } from "../../../model/vm.ts";
+import { shownTag } from "../../../model/secret_values.ts";
+import { isTag, tagsIn, type Vmdef } from "../../../model/vm.ts";
 import type { SearchWord } from "./words.ts";
 
 /** In the order of results that match equally well. */
@@ -45,14 +46,12 @@ export interface Searchable extends Pick<SearchResult, "kind" | "name" | "uuid" 
   readonly texts: readonly SearchText[];
 }
 
-/** A VM's tags as name=value, and its UUID. */
+/** A VM's tags as name=value, and its UUID. Secrets are left out, since a host does not know who searches. */
 export function vmTexts(
   { uuid, custom }: { readonly uuid: string } & Pick<Vmdef, "custom">,
 ): readonly SearchText[] {
-  return [...custom.filter(isTag).map(({ name, value }): SearchText => ["tag", `${name}=${value}`]), [
-    "id",
-    uuid,
-  ]];
+  const tags = tagsIn(custom.filter(isTag).map(shownTag));
+  return [...tags.map((tag): SearchText => ["tag", tag]), ["id", uuid]];
 }
 
 /** Undefined unless each word is in one of the object's texts. The result shows the best of those. */
