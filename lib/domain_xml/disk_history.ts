@@ -29,6 +29,11 @@ export function historyChange(xml: string, added: readonly FormerPath[]): Return
   return markChange("diskHistory", historyText(writtenDisks(xml), [...readHistory(xml), ...added]));
 }
 
+/** The same, for a definition that is not stored yet. */
+export function withFormerPaths(xml: string, added: readonly FormerPath[]): string {
+  return withMark(xml, "diskHistory", historyText(writtenDisks(xml), [...readHistory(xml), ...added]));
+}
+
 function historyText(
   disks: readonly Disk[],
   formers: readonly Pick<Disk, "id" | "path">[],

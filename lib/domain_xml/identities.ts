@@ -131,11 +131,28 @@ export interface SwitchedDisk {
  */
 export function switchedRecord(
   xml: string,
-  { path, earlier }: SwitchedDisk,
+  disk: SwitchedDisk,
 ): {
   readonly id: string;
   readonly change: { uri: string; key: string; xml: string; live: false };
 } {
+  const { id, epoch, entries } = switchedEntries(xml, disk);
+  const fresh = element("data-identities", { epoch }, entries);
+  return { id, change: { uri: NAMESPACE, key: NAMESPACE, xml: printXml(fresh), live: false } };
+}
+
+/** The same, for a definition that is not stored yet. */
+export function withSwitchedDisk(xml: string, disk: SwitchedDisk): string {
+  const { epoch, entries } = switchedEntries(xml, disk);
+  const document = XmlDocument.parse(xml, "domain");
+  putMetadata(document.root, NAMESPACE, element("data-identities", { xmlns: NAMESPACE, epoch }, entries));
+  return document.print();
+}
+
+function switchedEntries(
+  xml: string,
+  { path, earlier }: SwitchedDisk,
+): { readonly id: string; readonly epoch: string | undefined; readonly entries: readonly XmlElement[] } {
   const { root } = XmlDocument.parse(xml, "domain");
   const record = metadataEntry(root, NAMESPACE);
   const entries = record ? localChildren(record, "device") : [];
@@ -156,8 +173,7 @@ export function switchedRecord(
   const switched = element("device", { id, key: digest(first), ...attributesOf(entryOf(id)), files });
   const others = entries.filter((entry) => entry !== entryOf(id))
     .map((entry) => element("device", attributesOf(entry)));
-  const fresh = element("data-identities", { epoch: attribute(record, "epoch") }, others, switched);
-  return { id, change: { uri: NAMESPACE, key: NAMESPACE, xml: printXml(fresh), live: false } };
+  return { id, epoch: attribute(record, "epoch"), entries: [...others, switched] };
 }
 
 /** The identities that a definition asks for. `disks` are the elements of its disks, in its order. */

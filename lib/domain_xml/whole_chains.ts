@@ -47,6 +47,25 @@ export function withNamedBases(
   return document.print();
 }
 
+/** A file of a disk, and how QEMU reads it. */
+export interface ChainFile {
+  readonly file: string;
+  readonly format: string;
+}
+
+/** Sets the format of the disk with a file, and all of its backing files, the nearest first. */
+export function withChain(xml: string, top: ChainFile, bases: readonly ChainFile[]): string {
+  const document = XmlDocument.parse(xml, "domain");
+  for (const disk of document.root.child("devices")?.children ?? []) {
+    if (disk.name !== "disk" || fileIn(disk) !== top.file) continue;
+    disk.child("driver")?.set("type", top.format);
+    disk.remove(disk.child("backingStore"));
+    let last = disk;
+    for (const { file, format } of bases) last = appendBase(last, file, format);
+  }
+  return document.print();
+}
+
 function appendBase(image: XmlNode, path: string, format: string): XmlNode {
   const [type, key] = path.startsWith("/dev/") ? ["block", "dev"] : ["file", "file"];
   const parts = [element("format", { type: format }), element("source", { [key]: path })];

@@ -69,6 +69,13 @@ Deno.test("a disk stays the same disk under an external snapshot", async (t) => 
 
       await virtx(`backup restore ${name} --yes`);
       await cli.must(`qemu-io -r -c 'read -P 1 0 4k' ${present}`);
+      await virtx(`trash restore ${name} --yes`);
+      await cli.must(`qemu-io -r -f qcow2 -c 'read -P 2 0 4k' -c 'read -P 1 4k 4k' ${present}`);
+      assert.equal(await diskId(uuid), id);
+      await virtx(`vm start ${name}`);
+      await virtx(`vm kill ${name} --yes`);
+      await virtx(`trash restore ${name} --yes`);
+      await cli.must(`qemu-io -r -c 'read -P 1 0 4k' ${present}`);
       await virtx(`vm start ${name}`);
     });
   }

@@ -92,6 +92,7 @@ export class DefinitionChecker {
    * @param mayBeBases disks that may be backing files of other VMs' images, because the VM only reads them or
    * had them before
    * @param goesBack whether it is an earlier definition of the VM, as in a revert
+   * @param foreignDisks see UpdateSource
    * @param guestMiB the memory that this host has given to the VM's guest
    * @param isConfirmed whether {@link taken} follows with `mayBeBases`, before anything is changed. Then only
    * that call stats the files of all VMs
@@ -111,8 +112,10 @@ export class DefinitionChecker {
       arrivesFrom,
       isConfirmed,
       goesBack = false,
+      foreignDisks,
     }: {
       readonly goesBack?: boolean;
+      readonly foreignDisks?: readonly string[] | undefined;
       readonly arrivesFrom?: string | undefined;
       readonly isConfirmed?: boolean | undefined;
       readonly guestMiB?: number | undefined;
@@ -127,7 +130,7 @@ export class DefinitionChecker {
     },
   ): Promise<CheckedDefinition> {
     const [{ plan, obstacles, misnamed }, networks, ids] = await Promise.all([
-      planDisks(this.#o.storage, def, old, tag, isRestored, this.#o.monitor.domain(vm)?.xml),
+      planDisks(this.#o.storage, def, old, tag, isRestored, this.#o.monitor.domain(vm)?.xml, foreignDisks),
       this.#networks(def),
       this.#idsElsewhere(vm, def, old),
     ]);

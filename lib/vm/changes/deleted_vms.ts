@@ -71,7 +71,10 @@ const HOUR_MS = 3_600_000;
 export interface DeletedVmsOptions extends UndeletionOptions {
   readonly hostUuid: string;
   readonly trash: Trash;
-  readonly storage: Pick<Storage, "disks" | "layers" | "pools" | "states" | "tpm" | "trash" | "variables">;
+  readonly storage: Pick<
+    Storage,
+    "disks" | "layers" | "paths" | "pools" | "states" | "tpm" | "trash" | "variables"
+  >;
   readonly updates: UndoOptions["updates"];
   readonly context: Renaming["context"];
   readonly inventory: Inventory;
@@ -88,7 +91,7 @@ export interface DeletedVmsOptions extends UndeletionOptions {
   /** See {@link LinkedClones.damages}. */
   readonly damages: LinkedClones["damages"];
   /** Records that disks belong to VMs, so that no other VM starts with them. */
-  readonly owners: Pick<DiskOwners, "reclaim" | "release">;
+  readonly owners: Pick<DiskOwners, "reclaim" | "release" | "users">;
   /**
    * Defines a VM on this host, whose disks exist; with its passwords, if they are known. If its definition is
    * only recorded, it returns why. See Creations.redefine.
@@ -476,10 +479,10 @@ export class DeletedVms implements TrashUseCases {
       const why = msg`VM "${info.name}" was deleted; restore it first, or only these files (--files-only)`;
       throw new VirtxError("conflict", msg`${cannot}: ${why}`);
     }
-    const { storage, updates, lastOwners, log } = this.#o;
-    const { disks, states } = storage;
+    const { storage, updates, owners, lastOwners, log } = this.#o;
+    const { disks, layers, paths, states } = storage;
     return await (await import("./undo.ts")).undo(
-      { storage: { disks, states, trash }, updates, lastOwners, log },
+      { storage: { disks, layers, paths, states, trash }, updates, owners, lastOwners, log },
       entry,
       mode,
     );

@@ -2,7 +2,7 @@
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { leasesIn } from "../../domain_xml/devices/leases.ts";
-import { hasForeignExtension, supports } from "../../model/storage/disk_ref.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
 import { errorDetail, ignoring } from "../../model/error.ts";
 import { safe, withFields } from "../../model/message.ts";
 import { vmLeaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
@@ -97,7 +97,6 @@ export class DiskRemoval {
   /** Whether a file that the VM loses stays in place, as that of an unmanaged disk does. */
   async #leavesFile(change: Change): Promise<boolean> {
     for (const path of lost(change).filter((path) => !change.removed.includes(path))) {
-      if (hasForeignExtension(path)) continue; // no undo can attach it
       // The loss of the file or its pool may be the reason for the restore.
       if (await this.#o.storage.disks.mark(path).catch(ignoring("storage", "invalid"))) return true;
     }

@@ -64,6 +64,7 @@ export interface DiskPlan {
  * @param tag makes the temporary names of this change unique
  * @param isRestored a deleted VM gets its disks back, whatever is in them
  * @param xml the VM's present definition
+ * @param foreignDisks see UpdateSource
  * @throws VirtxError if the storage cannot be read
  */
 export async function planDisks(
@@ -73,6 +74,7 @@ export async function planDisks(
   tag: string,
   isRestored: boolean = false,
   xml?: string,
+  foreignDisks: readonly string[] = [],
 ): Promise<
   {
     readonly plan: DiskPlan;
@@ -139,6 +141,7 @@ export async function planDisks(
       }
       disks.push(disk);
       if (isRestored && error.kind === "invalid" && await isOfAnotherTool(storage, disk.path)) continue;
+      if (foreignDisks.includes(disk.path) && error.kind === "invalid") continue;
       // Clients send back the last size that is known of an iSCSI disk, which nothing here can change.
       if (kept !== undefined && staysAsItIs(isRemote ? { ...disk, size: 0 } : disk, kept)) continue;
       const problem = kept && hostFileProblem(disk.path);

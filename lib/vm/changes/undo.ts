@@ -3,7 +3,7 @@ import type { Logger } from "../../diagnostics/log.ts";
 import type { TrashUndo } from "../../model/api.gen.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorDetail, VirtxError } from "../../model/error.ts";
-import { hasForeignExtension, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
+import { inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { mention, type MessageLike, msg, safe, withListFields } from "../../model/message.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { type MachineState, partsOf } from "../../storage/state_copies.ts";
@@ -27,10 +27,18 @@ import { disksOf } from "../ownership/registered_disks.ts";
 import { quoteIfNeeded } from "../../std/quote.ts";
 import { allDisks } from "../../model/vm.ts";
 import { type LeftDiskRecords, whyNotLeftBy } from "./left_disks.ts";
+import { relinkOverlays } from "./deleted_overlays.ts";
+import {
+  type EarlierChain,
+  type EarlierChainOptions,
+  earlierChains,
+  overlaysOnMovedFiles,
+  withEarlierChains,
+} from "./earlier_chains.ts";
 
 /** Dependencies of {@link undo}. */
-export interface UndoOptions {
-  readonly storage: Pick<Storage, "disks" | "states" | "trash">;
+export interface UndoOptions extends EarlierChainOptions {
+  readonly storage: Pick<Storage, "disks" | "layers" | "paths" | "states" | "trash">;
   readonly updates: Pick<VmUseCases, "update"> & {
     readonly check: VmChecks["update"];
     definitionWhileOff(vm: string): Promise<string>;
@@ -46,7 +54,7 @@ export interface UndoOptions {
  * @throws VirtxError conflict
  */
 export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode): Promise<TrashUndo> {
-  const { storage: { states, trash }, updates, log } = o;
+  const { storage: { layers, states, trash }, updates, log } = o;
   const { id, info } = entry;
   const refuse = (error: unknown): never => {
     throw VirtxError.wrap(error, msg`Cannot undo trash entry ${id}`);
@@ -64,6 +72,7 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
   const { def, disks } = await Promise.try(() => planUndo(present, info.replaced, paths)).catch(refuse);
   await requireEarlier(o, entry, disks, paths).catch(refuse);
   await requireOwnFiles(o, info, { def, disks }, paths).catch(refuse);
+  const chains = await earlierChains(o, entry, disks, paths).catch(refuse);
   // A host without a trash would delete the present disks for good.
   const deletestorage = trash.graceMs > 0;
   const request = { vmdef: def, deletestorage };
@@ -71,7 +80,7 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
   const returning = entry.files.map(({ path }) => paths[path] ?? path);
   const checked = await updates.check(
     info.vm,
-    { ...request, source: undoSource(state, returning) },
+    { ...request, source: undoSource(state, chains, returning) },
     precondition,
   );
   const warnings: MessageLike[] = deletestorage
@@ -84,7 +93,7 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
   let outcome: ChangeOutcome = {};
   const control = new OperationHandle(); // collects warnings, and is never cancelled
   const swap = async (_: TrashInfo, back: readonly string[]) => {
-    const options = { ...request, source: undoSource(state) };
+    const options = { ...request, source: undoSource(state, chains) };
     outcome = await updates.update(info.vm, options, control, precondition).catch((error) => {
       // The files must stay until it is known whether the VM has them.
       if (error instanceof UnsettledChange) return error.settled as Promise<ChangeOutcome>;
@@ -94,17 +103,24 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
     await states.remove(back.filter(isStateCopy)).catch((error) => warnings.push(errorDetail(error)));
   };
   await trash.restore(id, swap, undefined, target);
+  warnings.push(...await relinkOverlays(layers, overlaysOnMovedFiles(chains), paths));
   log.info("undid a restore", { entry: id, vm: info.vm, replaced: outcome.trash?.id });
   warnings.push(...[control.warningDetail, outcomeWarning(outcome)].filter((text) => text !== undefined));
   return { ...report, entry: outcome.trash?.id ?? "", ...withListFields("warnings", warnings) };
 }
 
 /** The disks and the state that a restore in place has moved to the trash. */
-function undoSource(state: MachineState, returningDisks: readonly string[] = []): UpdateSource {
+function undoSource(
+  state: MachineState,
+  chains: readonly EarlierChain[],
+  returningDisks: readonly string[] = [],
+): UpdateSource {
   return {
     goesBack: "undo",
     replacesDisks: true,
     returningDisks,
+    foreignDisks: chains.map(({ top }) => top.file),
+    edit: (xml) => withEarlierChains(xml, chains),
     machineState: () => Promise.resolve({ by: "undo", state }),
   };
 }
@@ -177,10 +193,6 @@ async function requireEarlier(
   paths: Readonly<Record<string, string>>,
 ): Promise<void> {
   for (const { earlier } of disks.filter(({ earlier }) => earlier !== "")) {
-    if (hasForeignExtension(earlier)) {
-      const why = msg`the name of the earlier disk "${earlier}" does not tell its format`;
-      throw new VirtxError("conflict", msg`${why}; attach it with virsh`);
-    }
     const file = files.find(({ path }) => (paths[path] ?? path) === earlier);
     if (file?.state === "kept") continue;
     if (file?.state === "foreign") throw lost(earlier);

@@ -12,6 +12,8 @@ export interface UpdateSource {
   readonly replacesDisks?: boolean;
   /** The disks that are still in the trash during a dry run, and will be in their places for the real one. */
   readonly returningDisks?: readonly string[];
+  /** The returning disks with a name or backing files from other tools. The source has checked these. */
+  readonly foreignDisks?: readonly string[];
   /** Takes the place of the VM's present user-data. */
   readonly userData?: StoredUserData | undefined;
   /** Called under the VM's lock, before its definition is read. Not in a dry run. */

@@ -2,7 +2,7 @@
 import { requireNoStream } from "../../domain_xml/copies/streams.ts";
 import { VirtxError } from "../../model/error.ts";
 import { joined, type Message, messageAt, msg, safe } from "../../model/message.ts";
-import { diskRef, supports } from "../../model/storage/disk_ref.ts";
+import { supports } from "../../model/storage/disk_ref.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import type { DefinedDomain } from "../../host/monitor.ts";
 import type { Mode } from "../../model/dry_run.ts";
@@ -24,7 +24,6 @@ import { requireUnprotected } from "../changes/deletion_protection.ts";
 import { unwiped } from "../changes/disks.ts";
 import { asDeleted, keptDisksInSnapshots } from "../changes/kept_disks.ts";
 import { deletedRetained, snapshotFiles } from "../changes/layered_disks.ts";
-import { type OwnFilesOptions, ownOverlaidFiles } from "../changes/overlaid_files.ts";
 import type { holdEndingLeases } from "../leases/ended_leases.ts";
 import type { Precondition } from "../local/definition_tag.ts";
 import { offOrAhead } from "../local/local_vms.ts";
@@ -33,6 +32,7 @@ import type { LunWipes } from "../luns/lun_wipes.ts";
 import { deletionWipes, unmanagedDevices } from "../luns/vm_wipes.ts";
 import {
   type DiskRemovalPlanOptions,
+  planBaseRemoval,
   planDiskRemoval,
   type Removal,
   removalOfExisting,
@@ -43,7 +43,6 @@ import { type PreconditionOptions, requireNoSavedMemory, requireUnchanged } from
 
 /** Dependencies of {@link planDelete}. */
 export interface DeletePlanOptions extends PreconditionOptions, DiskRemovalPlanOptions {
-  readonly storage: DiskRemovalPlanOptions["storage"] & OwnFilesOptions["storage"];
   readonly associations: Pick<VmAssociations, "checkDelete" | "effectsOf">;
   readonly wipes: Pick<LunWipes, "check">;
 }
@@ -205,24 +204,6 @@ async function requireDeletable(
   // together with all of these disks.
   if (!deletestorage || allDisks(def).some(staysWritten)) await requireNoSavedMemory(o, uuid, "delete");
   return { domain, def };
-}
-
-/** An overlay that another tool has put on a disk has only a part of its data. The rest goes with it. */
-async function planBaseRemoval(
-  o: DeletePlanOptions,
-  vm: Parameters<typeof ownOverlaidFiles>[1],
-  removal: Removal,
-  mode: Mode,
-): ReturnType<typeof planDiskRemoval> {
-  const leaving = allDisks(vm.def).filter(({ path }) => removal.get(path) !== undefined);
-  const bases = leaving.length === 0 ? [] : await ownOverlaidFiles(o, vm);
-  const files = leaving.flatMap((disk) =>
-    bases.filter(({ id, path }) => id === disk.id && diskRef(path).inFilePool)
-      .map(({ path }): Disk => ({ ...disk, path }))
-  );
-  return files.length === 0
-    ? { remove: new Map(), kept: [] }
-    : await planDiskRemoval(o, vm.uuid, files, mode);
 }
 
 /**

@@ -1,21 +1,22 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Decides which of the disks that a VM loses are deleted. Updates and deletions share it. */
-import { logFailure } from "../../diagnostics/defect.ts";
+import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorDetail, isInvalid, VirtxError } from "../../model/error.ts";
-import { supports } from "../../model/storage/disk_ref.ts";
-import type { Disk } from "../../model/vm.ts";
+import { diskRef, supports } from "../../model/storage/disk_ref.ts";
+import { allDisks, type Disk } from "../../model/vm.ts";
 import { type MessageLike, msg } from "../../model/message.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { FileMark } from "../../storage/drivers/file_mark.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { overlaidFiles, ownOverlaidFiles } from "../changes/overlaid_files.ts";
 import type { LocalVms } from "../local/local_vms.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 
 /** Dependencies of {@link planDiskRemoval}. */
 export interface DiskRemovalPlanOptions {
-  readonly storage: Pick<Storage, "disks" | "trash">;
+  readonly storage: Pick<Storage, "disks" | "reach" | "trash">;
   readonly owners: DiskOwners;
   readonly vms: LocalVms;
   readonly log: Logger;
@@ -63,6 +64,38 @@ export async function planDiskRemoval(
     }
   }
   return { remove, kept };
+}
+
+/**
+ * An overlay that another tool has put on a disk has only a part of its data. The rest goes with it.
+ * @param mode isNeeded: whether the VM still needs a file afterwards
+ */
+export async function planBaseRemoval(
+  o: DiskRemovalPlanOptions,
+  vm: Parameters<typeof ownOverlaidFiles>[1],
+  removal: Removal,
+  { isNeeded, ...mode }: Mode & {
+    readonly isReplaced?: boolean | undefined;
+    readonly isNeeded?: (path: string) => boolean;
+  },
+): ReturnType<typeof planDiskRemoval> {
+  const leaving = allDisks(vm.def).filter(({ path }) => removal.get(path) !== undefined);
+  // The disks that stay are only read if that matters, since their pool may hang.
+  const reading = overlaidFiles(o.storage.reach, vm.xml, leaving).then((found) =>
+    found.length === 0 ? [] : ownOverlaidFiles(o, vm)
+  );
+  // A file that cannot be read may be the reason for a restore.
+  const bases =
+    await (mode.isReplaced
+      ? reading.catch(unlessDefect(o.log, "cannot find the backing files of a disk", { vm: vm.uuid }))
+      : reading) ?? [];
+  const files = leaving.flatMap((disk) =>
+    bases.filter(({ id, path }) => id === disk.id && diskRef(path).inFilePool && !isNeeded?.(path))
+      .map(({ path }): Disk => ({ ...disk, path }))
+  );
+  return files.length === 0
+    ? { remove: new Map(), kept: [] }
+    : await planDiskRemoval(o, vm.uuid, files, mode);
 }
 
 /** The removal of those of the files that exist. */

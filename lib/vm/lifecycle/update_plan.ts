@@ -14,7 +14,7 @@ import { withImpliedGenid } from "../../model/definition/generation_id.ts";
 import { Runstate } from "../../model/enums.ts";
 import { type FieldIssue, VirtxError } from "../../model/error.ts";
 import { jobWarning } from "../../host/exposed_vms.ts";
-import { mention, type Message, messageAt, msg, safe } from "../../model/message.ts";
+import { type Message, messageAt, msg, safe } from "../../model/message.ts";
 import type { EditStep } from "../../model/live_edit.ts";
 import { restoredFrom } from "../../model/storage/backup.ts";
 import { withBackupPool } from "../../model/storage/backup_pool.ts";
@@ -45,6 +45,7 @@ import type { DiskClaims } from "../ownership/claims.ts";
 import { withNewDevices } from "../ownership/known_devices.ts";
 import {
   type DiskRemovalPlanOptions,
+  planBaseRemoval,
   planDiskRemoval,
   removalOfExisting,
   requireTrash,
@@ -65,7 +66,8 @@ import { withIsolation, withoutIsolation } from "../../domain_xml/isolation.ts";
 import type { VmWork } from "../changes/work.ts";
 import { withSubstitutes } from "../../domain_xml/copies/substitutes.ts";
 import { checkHardware } from "../changes/hardware_check.ts";
-import { hasForeignExtension } from "../../model/storage/disk_ref.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 
 /** Dependencies of {@link planUpdate}. */
 export interface UpdatePlanOptions
@@ -79,6 +81,7 @@ export interface UpdatePlanOptions
       | "contents"
       | "layers"
       | "pools"
+      | "reach"
       | "states"
       | "streamFiles"
       | "tpm"
@@ -107,6 +110,8 @@ export interface UpdateSteps {
   readonly endingLeases: Parameters<typeof holdEndingLeases>[1];
   readonly edit: VmEdit;
   readonly change: DefinitionChange["plan"];
+  /** The files below other tools' overlays that go with them. */
+  readonly bases: readonly string[];
   /** The work on the VM's snapshots that follows the change. */
   readonly snapshotWork: "merge" | "tidy" | undefined;
   /** Those of the plan's warnings that say how the result differs from the request. */
@@ -134,7 +139,7 @@ export async function planUpdate(
   const { storage, platform, checker } = o;
   const { deletestorage, duplicateName } = request;
   const source = request.source ?? (restoredFrom(request.vmdef) ? backupSource(storage) : {});
-  const { goesBack } = source;
+  const { goesBack, foreignDisks } = source;
   const warnings: FieldIssue[] = [];
 
   // The VM as it is.
@@ -153,7 +158,7 @@ export async function planUpdate(
   const requested = goesBack || source.replacesDisks
     ? implied
     : await withBackupPool(implied, old, storage.pools);
-  requireValidChange(requested, old);
+  requireValidChange(requested, old, foreignDisks);
   if (!goesBack) requireNone(firmwareObstacles(requested, old, request.dropsecureboot), what);
   const userData = await planUserData(storage.tpm, requested, source.userData ?? userDataIn(xml), {
     isDryRun: mode.isDryRun,
@@ -184,6 +189,7 @@ export async function planUpdate(
     duplicateName,
     guestMiB: OFF.includes(found.runstate) ? 0 : found.stats.memory_capacity,
     isConfirmed: !mode.isDryRun,
+    foreignDisks,
     goesBack: goesBack !== undefined,
   });
   const { def } = checked.plan;
@@ -205,12 +211,8 @@ export async function planUpdate(
   }
 
   // The disks that it loses, and its snapshots.
-  // No undo could attach these again, so they stay.
-  const stranded = checked.plan.dropped.filter(({ path }) =>
-    source.replacesDisks && hasForeignExtension(path)
-  );
   const dropped = deletestorage
-    ? checked.plan.dropped.filter((disk) => !identified.kept.includes(disk.path) && !stranded.includes(disk))
+    ? checked.plan.dropped.filter(({ path }) => !identified.kept.includes(path))
     : [];
   if (dropped.length > 0) await o.holders.requireSole(uuid);
   const { remove, kept } = await planDiskRemoval(o, uuid, dropped, {
@@ -229,21 +231,28 @@ export async function planUpdate(
     mayDrop: request.dropsnapshots ?? false,
   });
   const paths = new Set(allDisks(vmdef).map(({ path }) => path));
+  const leaving = new Map([...remove].filter(([path]) => !snapshots.retained.includes(path)));
+  const bases = await planBaseRemoval(o, { uuid, xml, def: old }, leaving, {
+    ...mode,
+    isReplaced: source.replacesDisks,
+    isNeeded: (path) => paths.has(path) || isSnapshotFile(path) || path in readTree(xml).disks,
+  });
+  await requireTrash(o, uuid, "update", bases.remove, mode);
   const unwipedLuns = deletestorage
     ? unwiped(allDisks(old).filter(({ path }) => !paths.has(path)))
     : undefined;
-  const strandsSnapshots = source.replacesDisks && (await o.hypervisor.kept(uuid)).snapshots;
+  const strandsSnapshots = source.replacesDisks && !foreignDisks?.length &&
+    (await o.hypervisor.kept(uuid)).snapshots;
   const diskWarnings = warningsAbout("vmdef.disks", [
-    ...stranded.map(({ path }) =>
-      msg`the former file "${mention.path(path)}" stays in place, with any backing file`
-    ),
     ...strandsSnapshots
       ? [
-        msg`libvirt's own snapshots stay with the replaced files; forget them with virsh snapshot-delete --metadata`,
+        msg`libvirt's own snapshots stay with the replaced files; unless you undo this, forget them with
+          virsh snapshot-delete --metadata`,
       ]
       : [],
     ...snapshots.notes.map(safe),
     ...kept,
+    ...bases.kept,
     unwipedLuns && safe(unwipedLuns),
   ]);
   warnings.push(...diskWarnings);
@@ -291,7 +300,8 @@ export async function planUpdate(
         { secret: { oldXml: secretXml, newXml: fit(requestedXml(secretXml)).xml } },
       provision: snapshots.provision,
       remove: new Map([
-        ...[...remove].filter(([path]) => !snapshots.retained.includes(path)),
+        ...leaving,
+        ...bases.remove,
         ...await removalOfExisting(storage, snapshots.obsolete),
       ]),
       hasGuest,
@@ -302,6 +312,7 @@ export async function planUpdate(
       confirm: async (recorded) =>
         requireNone(await checker.taken(uuid, vmdef, old, checked.plan, [], { recorded }), what),
     },
+    bases: [...bases.remove.keys()],
     snapshotWork: snapshots.needsMerge ? "merge" : goesBack === "revert" ? "tidy" : undefined,
     deviations: [...checked.misnamed, ...diskWarnings].map((warning) => messageAt(warning, "message")),
   };

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { logFailure } from "../../diagnostics/defect.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { messageAt, safe } from "../../model/message.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
@@ -81,6 +82,10 @@ export class Updates {
         await (steps.replacesFirmware
           ? this.#changeWithFirmware(steps, control)
           : this.#change(steps, control));
+      // The change only releases what the definition names. A record that stays expires soon.
+      await this.#o.owners.release(uuid, steps.bases).catch((error) =>
+        logFailure(log, "warn", "cannot release the backing files of a former disk", error, { vm: uuid })
+      );
       reportPlan(plan, control, steps.deviations);
       log.info("VM updated", { vm: uuid, name: request.vmdef.name, ms: clock() - started });
 

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { buildDomainXml } from "../../../../lib/domain_xml/build.ts";
+import { declaredChain } from "../../../../lib/domain_xml/checks/disk_files.ts";
+import { planInPlace } from "../../../../lib/features/backups/model/restore/in_place.ts";
 import { UndefineFlag } from "../../../../lib/libvirt/bindings/constants.ts";
 import { undefineFlags } from "../../../../lib/libvirt/bindings/domain.ts";
 import { Hypervisor } from "../../../../lib/libvirt/hypervisor.ts";
@@ -75,6 +77,103 @@ Deno.test("another tool's overlays go to the trash with the disk's own file, and
   const named = await host.storage.reach.chain(moved[0] ?? "", true);
   assert.deepEqual(named.map(({ path }) => path), [...moved, template]);
   assert.deepEqual(await restored(), moved);
+});
+
+/** A VM with a backup, to which another tool has then given an overlay. */
+async function overlaid(host: VmHost, overlay: string, man: DiskManagement) {
+  const { vms, shared, storage, host: { hypervisor, monitor } } = host;
+  const uuid = await vms.create({ vmdef: WEB, host: "" });
+  const { def } = await vms.get(uuid);
+  if (man !== def.osdisk.man) {
+    const osdisk = { ...def.osdisk, man, prov: DiskProvisioning.none };
+    await vms.update(uuid, { vmdef: { ...def, osdisk }, deletestorage: false });
+  }
+  const backups = await vms.backupService.backups();
+  const backup = await backups.take(uuid, { pool: "/vms", full: true, exclude: [], deadline: 1 });
+  await run("qemu-img", "create", "-f", "qcow2", "-u", "-F", "qcow2", "-b", PATH, shared.at(overlay), "4M");
+  const edit = async (change: (xml: string) => string): Promise<void> => {
+    await hypervisor.define(change(await hypervisor.definition(uuid)));
+    await monitor.refresh(uuid);
+  };
+  // libvirt only names the backing file after a snapshot of a running guest.
+  const base = `<backingStore type='file'><format type='qcow2'/><source file='${PATH}'/></backingStore>`;
+  await edit((xml) => xml.replace(`${PATH}'/>`, `${overlay}'/>${overlay.endsWith(".qcow2") ? base : ""}`));
+  return {
+    uuid,
+    edit,
+    async restore(): Promise<string> {
+      const { vmdef } = planInPlace((await vms.get(uuid)).def, { backup, backups: [] });
+      const { trash } = await vms.update(uuid, { vmdef, deletestorage: true });
+      assert.ok(trash?.undoes);
+      return trash.id;
+    },
+    /** Requires that both the definition and the headers have this chain. */
+    async requireChain(...files: readonly string[]): Promise<void> {
+      const declared = declaredChain(await hypervisor.definition(uuid), overlay);
+      assert.deepEqual(declared, files.map((file) => ({ file, format: "qcow2" })));
+      assert.deepEqual(await storage.reach.requireContained(overlay, true), files);
+    },
+  };
+}
+
+for (const overlay of ["/vms/ds/web/os.snap1", "/vms/ds/web/top.qcow2"]) {
+  Deno.test(`the undo of a restore brings back the overlay ${overlay} on its backing file`, async () => {
+    await using host = await VmHost.start();
+    const { vms, shared } = host;
+    const deleted = deletedOf(host);
+    const { uuid, edit, restore, requireChain } = await overlaid(host, overlay, DiskManagement.managed);
+    const disk = async () => (await vms.get(uuid)).def.osdisk;
+    const { id: diskId } = await disk();
+    const id = await restore();
+    assert.deepEqual((await deleted.list())[0]?.files.map(({ path }) => path), [overlay, PATH]);
+    assert.equal((await deleted.undo(id, { isDryRun: true })).disks[0]?.earlier, overlay);
+    const undone = await deleted.undo(id);
+    assert.deepEqual(undone.warnings, []);
+    await requireChain(overlay, PATH);
+
+    // The undo is reversed, and another file takes the place of the backing file.
+    const { entry } = await deleted.undo(undone.entry);
+    await Deno.writeTextFile(shared.at(PATH), "another's");
+    assert.deepEqual((await deleted.undo(entry)).warnings, []);
+    const moved = `/vms/ds/web/os.restored-${entry.slice(-4)}.qcow2`;
+    await requireChain(overlay, moved);
+    assert.equal(await Deno.readTextFile(shared.at(PATH)), "another's");
+    assert.equal((await disk()).id, diskId);
+
+    await edit((xml) => xml.replace(/<backingStore .*<\/backingStore>/s, "").replace(overlay, moved));
+    assert.equal((await disk()).id, diskId, "after a merge");
+  });
+}
+
+Deno.test("an unmanaged overlay only returns while its backing file is as it was", async () => {
+  await using host = await VmHost.start();
+  const { vms, shared } = host;
+  const deleted = deletedOf(host);
+  const overlay = "/vms/ds/web/os.snap1";
+  const { restore, requireChain } = await overlaid(host, overlay, DiskManagement.unmanaged);
+  const id = await restore();
+  const base = shared.at(PATH);
+  await Deno.rename(base, `${base}.away`);
+  await assert.rejects(deleted.undo(id), /backing file .*os\.qcow2.* is gone/);
+  await Deno.rename(`${base}.away`, base);
+  await Deno.utime(base, 0, new Date(Date.now() + 60_000));
+  await assert.rejects(deleted.undo(id), /has been changed or replaced/);
+  await Deno.utime(base, 0, 0);
+
+  const info = shared.at(`/vms/ds/.virtxd/trash/${id}/info.json`);
+  const recorded = await Deno.readTextFile(info);
+  const outside = `<backingStore type='file'><source file='/vms/ds/../outside.raw'/></backingStore>`;
+  await Deno.writeTextFile(info, recorded.replace(`${overlay}'/>`, `$&${outside}`));
+  await assert.rejects(deleted.undo(id), /outside\.raw.* is in no pool/);
+  await Deno.writeTextFile(info, recorded);
+
+  const { entry } = await deleted.undo(id);
+  await requireChain(overlay, PATH);
+  const again = await deleted.undo(entry);
+  await vms.owners.release((await deleted.list())[0]?.vm ?? "", [PATH]);
+  const osdisk = diskAt(PATH, { size: 0, man: DiskManagement.unmanaged, prov: DiskProvisioning.none });
+  await vms.create({ vmdef: { ...WEB, name: "other", nets: [], genid: "", osdisk }, host: "" });
+  await assert.rejects(deleted.undo(again.entry), /belongs to VM "other"/);
 });
 
 Deno.test("a deleted VM comes back with its definition and disks, and is then like any other", async () => {
