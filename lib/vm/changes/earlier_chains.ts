@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-/** What an undo needs for the disks to which other tools have given an overlay, or a name without a format. */
+/** What an undo needs for the disks to which other tools have given an overlay or a name of their own. */
 import { declaredChain, layersOver } from "../../domain_xml/checks/disk_files.ts";
 import { readStreams } from "../../domain_xml/copies/streams.ts";
 import { withFormerPaths } from "../../domain_xml/disk_history.ts";
@@ -9,6 +9,7 @@ import { ignoring, VirtxError } from "../../model/error.ts";
 import { mention, type MessageLike, msg } from "../../model/message.ts";
 import { diskRef, hasForeignExtension } from "../../model/storage/disk_ref.ts";
 import { isImageFile } from "../../model/storage/image.ts";
+import { allDisks, isWritten, type Vmdef } from "../../model/vm.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import type { TrashEntry } from "../../storage/trash_entries.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
@@ -42,6 +43,7 @@ export interface EarlierChain {
 export async function earlierChains(
   o: EarlierChainOptions,
   entry: TrashEntry,
+  present: Vmdef,
   disks: readonly { readonly id: string; readonly earlier: string }[],
   paths: Readonly<Record<string, string>>,
 ): Promise<readonly EarlierChain[]> {
@@ -61,7 +63,7 @@ export async function earlierChains(
     if (!diskRef(path).inFilePool || isOwn(path)) continue;
     const [top, ...bases] = (await wholeChain(o, entry, declaredChain(oldXml, path))).map(placed);
     if (!top || !hasForeignExtension(path) && bases.every(({ file }) => isImageFile(file))) continue;
-    for (const file of [top, ...bases]) await requireAsItWas(o, entry, top, file);
+    for (const file of [top, ...bases]) await requireAsItWas(o, entry, present, top, file);
     chains.push({ id, top, bases });
   }
   return chains;
@@ -117,6 +119,7 @@ async function wholeChain(
 async function requireAsItWas(
   { storage, owners }: EarlierChainOptions,
   { info }: TrashEntry,
+  present: Vmdef,
   top: EarlierFile,
   { file, format, original, isTrashed }: EarlierFile,
 ): Promise<void> {
@@ -131,6 +134,9 @@ async function requireAsItWas(
   const modifiedAt = await storage.paths.modifiedAt(file);
   if (modifiedAt === undefined) throw refusal(msg`is gone`);
   if (isImageFile(file)) return;
+  if (allDisks(present).some((disk) => isWritten(disk) && disk.path === file)) {
+    throw refusal(msg`is a disk of the VM by now`);
+  }
   const writer = (await owners.users([file], info.vm, "write")).get(file);
   if (writer !== undefined) throw refusal(msg`belongs to ${writer}`);
   if (Math.floor(modifiedAt) > info.deletedAt) throw refusal(msg`has been changed or replaced since`);

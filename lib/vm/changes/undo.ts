@@ -72,7 +72,7 @@ export async function undo(o: UndoOptions, entry: TrashEntry, { isDryRun }: Mode
   const { def, disks } = await Promise.try(() => planUndo(present, info.replaced, paths)).catch(refuse);
   await requireEarlier(o, entry, disks, paths).catch(refuse);
   await requireOwnFiles(o, info, { def, disks }, paths).catch(refuse);
-  const chains = await earlierChains(o, entry, disks, paths).catch(refuse);
+  const chains = await earlierChains(o, entry, present, disks, paths).catch(refuse);
   // A host without a trash would delete the present disks for good.
   const deletestorage = trash.graceMs > 0;
   const request = { vmdef: def, deletestorage };
@@ -119,7 +119,7 @@ function undoSource(
     goesBack: "undo",
     replacesDisks: true,
     returningDisks,
-    foreignDisks: chains.map(({ top }) => top.file),
+    foreignDisks: chains.flatMap(({ top, bases }) => [top, ...bases].map(({ file }) => file)),
     edit: (xml) => withEarlierChains(xml, chains),
     machineState: () => Promise.resolve({ by: "undo", state }),
   };

@@ -12,7 +12,7 @@ export interface UpdateSource {
   readonly replacesDisks?: boolean;
   /** The disks that are still in the trash during a dry run, and will be in their places for the real one. */
   readonly returningDisks?: readonly string[];
-  /** The returning disks with a name or backing files from other tools. The source has checked these. */
+  /** The returning disks that other tools have named or overlaid, with their backing files. */
   readonly foreignDisks?: readonly string[];
   /** Takes the place of the VM's present user-data. */
   readonly userData?: StoredUserData | undefined;

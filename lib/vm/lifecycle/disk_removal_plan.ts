@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** Decides which of the disks that a VM loses are deleted. Updates and deletions share it. */
-import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
+import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import type { Mode } from "../../model/dry_run.ts";
 import { errorDetail, isInvalid, VirtxError } from "../../model/error.ts";
@@ -84,11 +84,11 @@ export async function planBaseRemoval(
   const reading = overlaidFiles(o.storage.reach, vm.xml, leaving).then((found) =>
     found.length === 0 ? [] : ownOverlaidFiles(o, vm)
   );
-  // A file that cannot be read may be the reason for a restore.
+  // A file that cannot be read may be the reason for the change. Its backing files then stay.
   const bases =
-    await (mode.isReplaced
-      ? reading.catch(unlessDefect(o.log, "cannot find the backing files of a disk", { vm: vm.uuid }))
-      : reading) ?? [];
+    await reading.catch((error) =>
+      logFailure(o.log, "warn", "cannot find the backing files of a disk", error, { vm: vm.uuid })
+    ) ?? [];
   const files = leaving.flatMap((disk) =>
     bases.filter(({ id, path }) => id === disk.id && diskRef(path).inFilePool && !isNeeded?.(path))
       .map(({ path }): Disk => ({ ...disk, path }))

@@ -235,7 +235,8 @@ export async function planUpdate(
   const bases = await planBaseRemoval(o, { uuid, xml, def: old }, leaving, {
     ...mode,
     isReplaced: source.replacesDisks,
-    isNeeded: (path) => paths.has(path) || isSnapshotFile(path) || path in readTree(xml).disks,
+    isNeeded: (path) =>
+      paths.has(path) || foreignDisks?.includes(path) || isSnapshotFile(path) || path in readTree(xml).disks,
   });
   await requireTrash(o, uuid, "update", bases.remove, mode);
   const unwipedLuns = deletestorage

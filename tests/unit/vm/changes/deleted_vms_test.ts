@@ -150,7 +150,7 @@ Deno.test("an unmanaged overlay only returns while its backing file is as it was
   const { vms, shared } = host;
   const deleted = deletedOf(host);
   const overlay = "/vms/ds/web/os.snap1";
-  const { restore, requireChain } = await overlaid(host, overlay, DiskManagement.unmanaged);
+  const { uuid, restore, requireChain } = await overlaid(host, overlay, DiskManagement.unmanaged);
   const id = await restore();
   const base = shared.at(PATH);
   await Deno.rename(base, `${base}.away`);
@@ -170,8 +170,11 @@ Deno.test("an unmanaged overlay only returns while its backing file is as it was
   const { entry } = await deleted.undo(id);
   await requireChain(overlay, PATH);
   const again = await deleted.undo(entry);
-  await vms.owners.release((await deleted.list())[0]?.vm ?? "", [PATH]);
   const osdisk = diskAt(PATH, { size: 0, man: DiskManagement.unmanaged, prov: DiskProvisioning.none });
+  const { def } = await vms.get(uuid);
+  await vms.update(uuid, { vmdef: { ...def, disks: [osdisk] }, deletestorage: false });
+  await assert.rejects(deleted.undo(again.entry), /is a disk of the VM by now/);
+  await vms.update(uuid, { vmdef: def, deletestorage: false });
   await vms.create({ vmdef: { ...WEB, name: "other", nets: [], genid: "", osdisk }, host: "" });
   await assert.rejects(deleted.undo(again.entry), /belongs to VM "other"/);
 });
