@@ -61,6 +61,7 @@ export class BackupStore extends BackupCatalog {
   matchesDisk: BackupContents["matchesDisk"] = (...args) => this.#contents.matchesDisk(...args);
   isIdentical: BackupContents["isIdentical"] = (...args) => this.#contents.isIdentical(...args);
   readState: BackupContents["readState"] = (...args) => this.#contents.readState(...args);
+  stateChecksum: BackupContents["stateChecksum"] = (...args) => this.#contents.stateChecksum(...args);
   extents: BackupContents["extents"] = (...args) => this.#contents.extents(...args);
   bytes: BackupContents["bytes"] = (...args) => this.#contents.bytes(...args);
 

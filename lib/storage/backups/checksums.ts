@@ -40,6 +40,11 @@ export async function writeChecksums(files: Files, file: string, hashing: Hashin
   return { length, sha256: hash.digest("hex") };
 }
 
+/** The checksum that a file with this content would have. */
+export function checksumOf(content: Uint8Array<ArrayBuffer>): Checksum {
+  return { length: content.length, sha256: createHash("sha256").update(blockSums(content)).digest("hex") };
+}
+
 /** Whether a file and its block checksums are unchanged. */
 export async function matchesChecksums(
   files: Files,

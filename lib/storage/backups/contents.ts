@@ -22,6 +22,7 @@ import {
 } from "./layout.ts";
 import { ifDamaged, isConflict } from "./damage.ts";
 import type { BackupCatalog, BackupStoreOptions } from "./catalog.ts";
+import { type Checksum, checksumOf } from "./checksums.ts";
 import { type BackupChains } from "./chains.ts";
 import { type BackupIntegrity } from "./integrity.ts";
 import type { BackupHolds } from "./holds.ts";
@@ -175,6 +176,13 @@ export class BackupContents {
         { cause: error },
       );
     });
+  }
+
+  /** The checksum of what {@link readState} returns. It is the same in every cluster. */
+  async stateChecksum(backup: StoredBackup, name: string): Promise<Checksum | undefined> {
+    if (storedName(backup.manifest, name) === name) return backup.manifest.checksums?.[name];
+    const content = await this.readState(backup, name);
+    return content && checksumOf(content);
   }
 
   /**

@@ -76,7 +76,7 @@ export const Description = z.object({
     id: Line.optional(),
     bytes: z.int().min(512).max(DISK_MAX_MIB * 2 ** 20).multipleOf(512),
   })).min(1).max(DISKS_MAX),
-  /** The files beside the disks. `checksum` is that of the manifest; the oldest backups have none. */
+  /** The files beside the disks. `checksum` is that of the plain file; the oldest backups have none. */
   state: z.array(z.object({
     file: z.string().refine((name) => STATE_FILES.includes(name), "must be a file of a backup"),
     checksum: Digest.optional(),

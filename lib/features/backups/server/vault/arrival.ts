@@ -89,7 +89,7 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
   const successor = holding.sound[earlier.length];
   const copied = { name: place.name, vmdef, arrived, earlier, draft, images };
   const { anomaly, tracks, pinned } = await guard(site, arrival, copied);
-  const { manifest } = await store.finish(draft, {
+  const finished = await store.finish(draft, {
     id: crypto.randomUUID(),
     taken,
     follows: place.follows,
@@ -114,11 +114,9 @@ export async function receiveBackup(site: VaultSite, arrival: Arrival): Promise<
       return { ...disk, why: "", parent: { name, id, ...pair.path !== disk.path && { path: pair.path } } };
     }),
   }, control.signal);
-  const differing = description.state.find(({ file, checksum }) =>
-    checksum && checksum !== manifest.checksums?.[file]?.sha256
-  );
-  if (differing) {
-    throw new VirtxError("conflict", msg`its ${safe(differing.file)} does not match its checksum`);
+  for (const { file, checksum } of description.state) {
+    if (!checksum || checksum === (await store.stateChecksum(finished, file))?.sha256) continue;
+    throw new VirtxError("conflict", msg`its ${safe(file)} does not match its checksum`);
   }
   await fault?.("vault.finished");
   for (const { stored } of pinned) await store.writeState(stored, PINNED, new Uint8Array());

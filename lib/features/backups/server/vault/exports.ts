@@ -119,16 +119,19 @@ export class BackupExports implements SourceReader {
     if (shown === undefined) throw new VirtxError("no_such_backup", msg`backup ${backup.name} is gone`);
     if (shown.flaw !== "") throw new VirtxError("conflict", shown.flaw);
     const { taken, consistency, vmdef, associations, disks, checksums, omittedFiles } = backup.manifest;
-    const checksumOf = (file: string): string | undefined =>
-      checksums?.[storedName(backup.manifest, file)]?.sha256;
-    const files = STATE_FILES.filter((file) => checksums ? checksumOf(file) : backup.files?.includes(file));
+    const files = STATE_FILES.filter((file) =>
+      checksums ? checksums[storedName(backup.manifest, file)] : backup.files?.includes(file)
+    );
     return {
       taken,
       consistency,
       vmdef: JSON.stringify(vmdef),
       associations: associations && JSON.stringify(associations),
       disks: disks.map(({ path, id, bytes }) => ({ path, id, bytes })),
-      state: files.map((file) => ({ file, checksum: checksumOf(file) })),
+      state: await Array.fromAsync(files, async (file) => ({
+        file,
+        checksum: (await this.#o.store.stateChecksum(backup, file))?.sha256,
+      })),
       omitted: omittedFiles?.slice(0, 16),
       doubt: shown.doubt && oneLine(shown.doubt),
     };

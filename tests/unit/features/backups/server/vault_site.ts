@@ -14,6 +14,7 @@ import type { Vmdef } from "../../../../../lib/model/vm.ts";
 import { vaultHost } from "../../../../support/backup_services.ts";
 import { run } from "../../../../support/run.ts";
 import { diskAt, SharedStorage } from "../../../../support/shared_storage.ts";
+import { TempDir } from "../../../../support/temp_dir.ts";
 import { seededRandom } from "../../../../support/virtual_time.ts";
 import { VmHost } from "../../../../support/vm_host.ts";
 import { SMALL_VMDEF } from "../../../../support/vmdef_examples.ts";
@@ -33,6 +34,7 @@ interface NewBackup {
   readonly clusters?: number;
   readonly vmdef?: Partial<Vmdef>;
   readonly variables?: string;
+  readonly tpm?: string;
   /** A second disk: its first so many clusters have this byte. Unless `isLeftOut`, it is copied in full. */
   readonly data?: {
     readonly clusters: number;
@@ -54,6 +56,7 @@ export async function vaultSite(
   libvirtVersion = 9_000_000,
 ) {
   await using held = new AsyncDisposableStack();
+  const tpmRoot = held.use(await TempDir.create()).path;
   const clocks = { source: Date.parse("2026-01-01T12:00Z"), vault: Date.parse("2026-01-01T12:00Z") };
   const hooks: {
     lies: Partial<SourceReader>;
@@ -67,10 +70,14 @@ export async function vaultSite(
   const random = seededRandom(1);
   const origin = held.use(await SharedStorage.create());
   const host = held.use(
-    await VmHost.start(undefined, undefined, silentLogger, undefined, { clock: () => clocks.vault }),
+    await VmHost.start(undefined, undefined, silentLogger, undefined, {
+      clock: () => clocks.vault,
+      storage: { tpmRoot },
+    }),
   );
   const sourceTree = origin.tree;
-  const sourceStore = await origin.storage({ tree: sourceTree }).backups();
+  const sourceStorage = origin.storage({ tree: sourceTree });
+  const sourceStore = await sourceStorage.backups();
   const store = await host.storage.backups();
   const backups = await host.vms.backupService.backups();
   const honest = new BackupExports({
@@ -131,13 +138,14 @@ export async function vaultSite(
   const moved = held.move();
   return {
     ...{ host, sourceTree, sourceStore, store, backups, vaults, honest, hooks, clocks, vm, receipts },
+    sourceTpm: sourceStorage.tpm,
     pass(ms: number): void {
       clocks.source += ms;
       clocks.vault += ms;
     },
     /** Makes a backup at the source, and returns its name there. */
     async backUp(
-      { written = [], zeroed = [], isFull, clusters, vmdef, variables, data }: NewBackup,
+      { written = [], zeroed = [], isFull, clusters, vmdef, variables, tpm, data }: NewBackup,
       of = vm,
     ): Promise<string> {
       const previous = isFull ? undefined : (await sourceStore.list(of)).at(-1);
@@ -166,6 +174,7 @@ export async function vaultSite(
       });
       if (commands.length > 0) await run("qemu-io", "-t", "unsafe", ...commands.flat(), "-c", "flush", file);
       if (variables) await sourceStore.writeState(place, "variables.fd", new TextEncoder().encode(variables));
+      if (tpm) await sourceStore.saveState(place, "tpm2.permall", new TextEncoder().encode(tpm));
       const second = data && !data.isLeftOut ? [{ path: DATA_DISK, bytes: 64 * CLUSTER, why: "" }] : [];
       if (data && !data.isLeftOut) {
         const image = await sourceStore.createImage(place, 1, 64 * CLUSTER, undefined);
