@@ -15,7 +15,7 @@ export const SHAPES: Readonly<Record<string, string | Readonly<Record<string, st
   AuditCopyList: { items: "AuditCopy[]" },
   AuditEntry: { n: "number", time: "number", request: "string", who: "string?", from: "string?", origin: "string?", operation: "string?", target: "string?", tracked: "string?", status: "number?", note: "string?", name: "string?", vm: "string?", action: "string?", warning: "string?", parameters: "unknown{}?", before: "unknown{}?", after: "unknown{}?", previous: "string" },
   AuditList: { host: "string", items: "AuditEntry[]", flaw: "string?" },
-  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", charged: "BackupCharged?", vmdef: "Vmdef", disks: "BackupDisk[]", partial: "boolean?", omitted_files: "OmittedFile[]?", flaw: "string", doubt: "string?", checksums: "boolean?", verified: "number?", includes: "string[]?", test: "BackupTest?", protected: "boolean?", description: "string?", pulled: "BackupPulled?", origin: "string?" },
+  Backup: { vm: "string", name: "string", pool: "string", taken: "number", consistency: "Consistency", scheduled: "boolean", job: "string?", charged: "BackupCharged?", vmdef: "Vmdef", disks: "BackupDisk[]", partial: "boolean?", omitted_files: "OmittedFile[]?", flaw: "string", doubt: "string?", checksums: "boolean?", verified: "number?", includes: "string[]?", tpm_encrypted: "boolean?", test: "BackupTest?", protected: "boolean?", description: "string?", pulled: "BackupPulled?", origin: "string?" },
   BackupAdoption: { adopted: "number" },
   BackupCharged: { host: "string" },
   BackupDisk: { path: "string", id: "string?", bytes: "number", physical: "number", parent: "string", why: "string", flaw: "string?" },

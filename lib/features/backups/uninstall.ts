@@ -1,8 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { requestFor } from "../../client/routes.ts";
 import { PREVIOUS_VERSION } from "../../model/cluster/previous_release.ts";
-import { SHARED_ROOT } from "../../model/paths.ts";
-import { TPM_FILES } from "../../model/storage/backup.ts";
 import { diskRef, formatAt } from "../../model/storage/disk_ref.ts";
 import { allDisks } from "../../model/vm.ts";
 import { type Dependency, namesOf } from "../../setup/uninstall/dependency.ts";
@@ -77,9 +75,7 @@ function vaults(host: HostSurvey): Promise<readonly string[]> {
 function vmsWithSealedBackups(host: HostSurvey): Promise<readonly string[]> {
   return host.ifSecured("GET /backups", ({ items }) =>
     items
-      .filter(({ pool, includes }) =>
-        pool === SHARED_ROOT && TPM_FILES.some((name) => includes?.includes(name))
-      )
+      .filter(({ tpm_encrypted }) => tpm_encrypted)
       .map(({ vmdef }) => vmdef.name));
 }
 

@@ -55,6 +55,8 @@ export interface Backup {
   readonly verified?: number | undefined;
   /** Which of {@link STATE_FILES} it has. */
   readonly includes?: readonly string[] | undefined;
+  /** Set if its TPM state is encrypted with a key of the cluster. */
+  readonly tpm_encrypted?: boolean | undefined;
   /** Its last restore drill. */
   readonly test?: BackupTest | undefined;
   /** Whether it is exempt from retention, and cannot be deleted. */

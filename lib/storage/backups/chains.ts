@@ -119,6 +119,7 @@ export class BackupChains {
         vmdef: def,
         disks: shown,
         ...state,
+        ...includes.some((file) => storedName(backup.manifest, file) !== file) && { tpm_encrypted: true },
         ...charged && { charged },
         ...pulled && { pulled: { source: pulled.sourceName, arrived: pulled.arrived } },
         ...origin && { origin },

@@ -65,6 +65,15 @@ Deno.test("findAll takes a failed check for an obstacle, unless only a warning d
   ]);
 });
 
+Deno.test("only backups with encrypted TPM state are said to need virtxd", async () => {
+  const backup = (name: string) => ({ pool: "/vms", includes: ["tpm2.permall"], vmdef: { name } });
+  const items = [backup("plain"), { ...backup("sealed"), tpm_encrypted: true }];
+  const ifSecured = (_route: string, pick: (answer: object) => unknown) => Promise.resolve(pick({ items }));
+  const dependencies = DEPENDENCIES.filter(({ what }) => what.includes("TPM state in backups"));
+  const findings = await findAll(dependencies, { ifSecured } as unknown as HostSurvey);
+  assert.deepEqual(findings.map(({ names }) => names), [["sealed"], ["sealed"]]);
+});
+
 Deno.test("parseUninstallArguments reads its flags, and names what is wrong", () => {
   const parse = (line: string) => parseUninstallArguments(line.split(" ").filter((word) => word !== ""));
   const plain = { kind: "uninstall", destination: "libvirt", isDryRun: false, yes: false, json: false };

@@ -101,6 +101,7 @@ const BackupSchema = z.object({
   checksums: flag("Whether it and its bases have checksums").optional(),
   verified: timestamp("When it was last verified; 0 if never").optional(),
   includes: z.array(text("A file beside the disks, for BackupConfig or BackupTpm")).optional(),
+  tpm_encrypted: flag("Set if its TPM state is encrypted with a key of the cluster").optional(),
   test: TestSchema.optional(),
   protected: flag("Set if it is exempt from retention, and cannot be deleted").optional(),
   description: text("A user's note").optional(),

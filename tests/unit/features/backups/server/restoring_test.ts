@@ -102,6 +102,7 @@ Deno.test("a backup brings back the whole machine", async (t) => {
     await setTpm("secret");
     const { made, stored, files } = await take();
     assert.deepEqual([files, made.includes], [["tpm2.sealed"], backup.includes]);
+    assert.deepEqual([made.tpm_encrypted, backup.tpm_encrypted], [true, undefined]);
     assert.match(await Deno.readTextFile(store.file(stored, "tpm2.sealed")), /"ciphertext"/);
     assert.deepEqual((await backups.verify(uuid)).unrestorable, []);
     assert.equal(await tpmOf(await restore(made, "sealed")), "secret");
