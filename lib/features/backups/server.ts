@@ -23,7 +23,7 @@ import { addBackupTargetOperations } from "./routes/targets.ts";
 import { addTrackingOperation, bitmapRelease } from "./routes/tracking.ts";
 import { addVaultProtocolOperations } from "./routes/vault_protocol.ts";
 import { addVaultOperations } from "./routes/vaults.ts";
-import { reportBackupsBesideDisks } from "./server/beside_disks.ts";
+import { BackupsBesideDisks } from "./server/beside_disks.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
@@ -197,10 +197,10 @@ function registerJobs(
   every(15_000, "look for partial backups", async () => {
     if (await storage.refusal({ atGlance: true }) === undefined) await service.reportPartialBackups();
   });
+  const besideDisks = new BackupsBesideDisks(core.inventory, storage.pools, health);
   every(15_000, "look for backups beside the disks", async () => {
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
-    const jobs = service.objects.backupJobs.cached.values();
-    await reportBackupsBesideDisks(jobs, core.inventory.vms(), storage.pools, health);
+    await besideDisks.report(service.objects.backupJobs.cached.values());
   });
   every(15_000, "look for damaged backups", async () => {
     if (await storage.refusal({ atGlance: true }) !== undefined) return;

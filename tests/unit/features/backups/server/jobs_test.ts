@@ -5,7 +5,7 @@ import { VirtxError } from "../../../../../lib/model/error.ts";
 import { WorkSlots } from "../../../../../lib/registry/work_slots.ts";
 import type { Track } from "../../../../../lib/features/backups/server/plans.ts";
 import { Health } from "../../../../../lib/diagnostics/health.ts";
-import { reportBackupsBesideDisks } from "../../../../../lib/features/backups/server/beside_disks.ts";
+import { BackupsBesideDisks } from "../../../../../lib/features/backups/server/beside_disks.ts";
 import { replaced } from "../../../../support/cli_in_process.ts";
 import { planNewVm } from "../../../../../lib/features/backups/model/restore/new_vm.ts";
 import { backupRuleOf } from "../../../../../lib/model/storage/backup.ts";
@@ -99,8 +99,19 @@ Deno.test("all that back up to /vms beside a pool for backups are one warning", 
     { name: "web", custom: [{ name: "virtx.backup-every", value: "1d" }] },
     { name: "db", custom: [] },
   ];
-  const reasons = async (...pools: string[]): Promise<readonly string[]> => {
-    await reportBackupsBesideDisks(jobs, vms, { forBackups: () => Promise.resolve(pools) }, health);
+  let scans = 0;
+  let pools: readonly string[] = [];
+  const inventory = {
+    vmTable: { version: 1 },
+    vms(): typeof vms {
+      scans++;
+      return vms;
+    },
+  };
+  const besideDisks = new BackupsBesideDisks(inventory, { forBackups: () => Promise.resolve(pools) }, health);
+  const reasons = async (...forBackups: string[]): Promise<readonly string[]> => {
+    pools = forBackups;
+    await besideDisks.report(jobs);
     return health.conditions.map(({ reason }) => String(reason));
   };
   assert.match(
@@ -108,6 +119,10 @@ Deno.test("all that back up to /vms beside a pool for backups are one warning", 
     /^the backups of job "night"(,| and) VM "web" go to [^"]*$/,
   );
   assert.deepEqual(await reasons(), []);
+  assert.equal(scans, 1, "no VM has changed");
+  vms[0] = { name: "web", custom: [] };
+  inventory.vmTable.version++;
+  assert.match((await reasons("/vms/ds/nas")).join(), /^the backups of job "night" go to /);
 });
 
 Deno.test("a failing job stays overdue and reported until it succeeds", async () => {
