@@ -104,6 +104,7 @@ export function startWatchers(
     ...comparing,
     hypervisor: parts.hypervisor,
     owners: vms.owners,
+    cloneBases: vms.cloneBases,
     queue: vms.primitives.queue,
     storage,
     clock,

@@ -3,6 +3,7 @@ import { logPeriodicFailure } from "../../diagnostics/defect.ts";
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { formerDiskPaths, historyChange } from "../../domain_xml/disk_history.ts";
+import { hasForeignBases } from "../../domain_xml/foreign_bases.ts";
 import { type SwitchedDisk, switchedRecord } from "../../domain_xml/identities.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import { pathOfDisk } from "../../domain_xml/writable_disks.ts";
@@ -11,12 +12,14 @@ import type { DomainEvent } from "../../libvirt/bindings/events.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { joined, mention, msg, safe } from "../../model/message.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
+import { isImageFile } from "../../model/storage/image.ts";
 import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import { allDisks, type Disk, isWritten } from "../../model/vm.ts";
 import { quoteIfNeeded } from "../../std/quote.ts";
 import type { Storage } from "../../storage/host/storage.ts";
 import { ownOverlaidFiles } from "./overlaid_files.ts";
 import type { VmQueue } from "../queue/queue.ts";
+import type { CloneBases } from "../ownership/clone_bases.ts";
 import type { DiskOwners } from "../ownership/disk_owners.ts";
 
 /** VIR_DOMAIN_BLOCK_JOB_TYPE_COPY */
@@ -25,7 +28,7 @@ const COPY_JOB = 2;
 const JobStatus = { completed: 0, ready: 3 } as const;
 /** Backup scripts keep an overlay while they copy its backing file. */
 const EXPECTED_MS = 6 * 3_600_000;
-/** How soon a VM with an overlay is checked again, or one whose check has failed. */
+/** How soon a VM with an overlay is checked again, or one whose check has failed or is still to come. */
 const AGAIN_MS = 60_000;
 const SOURCES = /<source (?:file|dev)=[^>]*/g;
 
@@ -35,6 +38,7 @@ export interface SwitchedDisksOptions {
   readonly hypervisor: Pick<Hypervisor, "definition" | "setMetadata">;
   readonly storage: Pick<Storage, "reach" | "refusal">;
   readonly owners: Pick<DiskOwners, "unrecorded" | "users">;
+  readonly cloneBases: Pick<CloneBases, "known">;
   readonly queue: Pick<VmQueue, "locked">;
   /** Whether virtxd itself is changing or migrating the VM. */
   readonly isOpen: (vm: string) => Promise<boolean>;
@@ -50,6 +54,8 @@ interface Seen {
   /** The definition that needs no check before `dueAt`. */
   readonly skipped: string;
   readonly dueAt: number;
+  /** Set until it is known whether the VM came with an overlay. */
+  readonly isNew?: boolean;
 }
 
 /** A copy that QEMU has made of a disk. */
@@ -92,8 +98,12 @@ export class SwitchedDisks {
       this.#copies.delete(vm);
       health.clear(causeOf(vm));
     }
-    for (const { uuid: vm, xml, arriving } of [...monitor.domains()]) {
-      if (xml === undefined || arriving || !this.#isDue(vm, xml)) continue;
+    const now = clock();
+    const due: (readonly [vm: string, xml: string])[] = [];
+    for (const { uuid, xml, arriving } of monitor.domains()) {
+      if (xml !== undefined && !arriving && this.#isDue(uuid, xml, now)) due.push([uuid, xml]);
+    }
+    for (const [vm, xml] of due) {
       if (await storage.refusal({ atGlance: true }) !== undefined) return;
       try {
         await this.#check(vm);
@@ -104,12 +114,19 @@ export class SwitchedDisks {
     }
   }
 
-  #isDue(vm: string, xml: string): boolean {
-    const seen = this.#seen.get(vm);
-    if (seen === undefined || seen.dueAt <= this.#o.clock() || this.#endedCopies(vm).length > 0) return true;
-    if (seen.skipped === xml) return false;
-    if (seen.skipped.match(SOURCES)?.join() !== xml.match(SOURCES)?.join()) return true;
-    this.#seen.set(vm, { ...seen, skipped: xml });
+  #isDue(vm: string, xml: string, now: number): boolean {
+    const seen = this.#seen.get(vm) ??
+      this.#seen.getOrInsert(vm, { xml, skipped: xml, dueAt: now + AGAIN_MS, isNew: true });
+    if (this.#copies.has(vm) && this.#endedCopies(vm).length > 0) return true;
+    if (seen.skipped !== xml) {
+      if (seen.skipped.match(SOURCES)?.join() !== xml.match(SOURCES)?.join()) return true;
+      this.#seen.set(vm, { ...seen, skipped: xml });
+    }
+    // The headers of all images are read anyway, so a start with many VMs need not read them twice.
+    const bases = seen.isNew ? this.#o.cloneBases.known(vm, xml) : undefined;
+    if (bases === undefined) return seen.dueAt <= now;
+    if (!bases.every(isImageFile) || hasForeignBases(xml)) return true;
+    this.#seen.set(vm, { xml, skipped: xml, dueAt: Infinity });
     return false;
   }
 

@@ -100,6 +100,15 @@ export class CloneBases {
   }
 
   /**
+   * The backing files of a VM's images, without those of its own snapshots, as {@link tell} has read them.
+   * Undefined unless it has done so for this definition.
+   */
+  known(vm: string, xml: string): readonly string[] | undefined {
+    const known = this.#known.get(vm);
+    return known?.xml === xml ? known.bases : undefined;
+  }
+
+  /**
    * An image in a pool that is not mounted looks like one without a backing file, so it has to be read again.
    * Returns whether a VM has one.
    */

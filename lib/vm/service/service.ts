@@ -75,7 +75,7 @@ export interface VmService extends VmUseCases, MigrationTargetUseCases, AsyncDis
   readonly tpmMirror: TpmMirror;
   readonly owners: Pick<DiskOwners, "users" | "unrecorded">;
   readonly nameClaims: Pick<NameClaims, "sweep">;
-  readonly cloneBases: Pick<CloneBases, "tell">;
+  readonly cloneBases: Pick<CloneBases, "known" | "tell">;
   readonly index: DefinitionIndex;
   readonly lunGuests: Pick<LunGuests, "tell">;
   readonly guests: Pick<Guests, "recover" | "boot">;

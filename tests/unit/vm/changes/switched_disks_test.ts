@@ -13,10 +13,49 @@ const TOP = "/vms/ds/web/top.qcow2";
 const COPY = "/vms/ds/web/copy.qcow2";
 const OTHER = "/vms/ds/web/other.qcow2";
 
+function switchedDisksOf(
+  { vms, storage, host: { hypervisor, monitor } }: VmHost,
+  health: Health,
+  clock: () => number = Date.now,
+): SwitchedDisks {
+  return new SwitchedDisks({
+    monitor,
+    hypervisor,
+    storage,
+    health,
+    owners: vms.owners,
+    cloneBases: vms.cloneBases,
+    queue: vms.primitives.queue,
+    isOpen: (uuid) => vms.isOpen(uuid),
+    clock,
+    log: silentLogger,
+  });
+}
+
+Deno.test("a VM without an overlay is only read if nothing else has read it", async () => {
+  await using host = await VmHost.start();
+  const { vms, storage: { reach } } = host;
+  const create = (name: string, path: string) =>
+    vms.create({ vmdef: { ...SMALL_VMDEF, name, nets: [], genid: "", osdisk: diskAt(path) }, host: "" });
+  await create("web", BASE);
+  let now = 0;
+  const disks = switchedDisksOf(host, new Health(), () => now);
+  await disks.look();
+  await vms.cloneBases.tell();
+  await create("other", OTHER);
+  const read: string[] = [];
+  reach.chain = (path) => {
+    read.push(path);
+    return Promise.resolve([]);
+  };
+  for (now of [0, 15_000, 60_000, 3_600_000]) await disks.look();
+  assert.deepEqual(read, [OTHER]);
+});
+
 for (const isRecorded of [true, false]) {
   Deno.test(`overlays and copies keep ${isRecorded ? "a recorded" : "a derived"} disk ID`, async () => {
     await using host = await VmHost.start();
-    const { vms, shared, storage, host: { hypervisor, monitor } } = host;
+    const { vms, shared, host: { hypervisor, monitor } } = host;
     const vm = await vms.create({ vmdef: { ...SMALL_VMDEF, name: "web", osdisk: diskAt(BASE) }, host: "" });
     const edit = async (from: string | RegExp, to: string): Promise<void> => {
       await hypervisor.define((await hypervisor.definition(vm)).replace(from, to));
@@ -25,19 +64,10 @@ for (const isRecorded of [true, false]) {
     if (!isRecorded) await edit(/<data-identities.*<\/data-identities>/s, "");
     const { def } = await vms.get(vm);
     const health = new Health();
-    const disks = new SwitchedDisks({
-      monitor,
-      hypervisor,
-      storage,
-      health,
-      owners: vms.owners,
-      queue: vms.primitives.queue,
-      isOpen: (uuid) => vms.isOpen(uuid),
-      clock: Date.now,
-      log: silentLogger,
-    });
+    const disks = switchedDisksOf(host, health);
     const switched = async (from: string, to: string): Promise<boolean> => {
       await edit(`file='${from}'`, `file='${to}'`);
+      await vms.cloneBases.tell();
       await disks.look();
       return (await vms.get(vm)).def.osdisk.id === def.osdisk.id;
     };
