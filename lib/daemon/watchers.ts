@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { IdleDisks } from "../host/idle_disks.ts";
 import { SerialLogs } from "../host/serial_logs.ts";
+import { HostState } from "../model/enums.ts";
 import { OWN_DIRECTORY } from "../model/paths.ts";
 import { sharedCall } from "../std/shared_call.ts";
+import { NfsTwins } from "../storage/nfs_twins.ts";
 import { IoRecovery } from "../vm/guest/io_recovery.ts";
 import { DoubleDefinitions } from "../vm/ownership/double_definitions.ts";
 import { DoubleFiles } from "../vm/ownership/double_files.ts";
@@ -112,6 +114,16 @@ export function startWatchers(
   const following = every(15_000, "follow disks that other tools switch", () => switchedDisks.look());
   held.use(monitor.onEvent((event) => switchedDisks.hear(event)));
   held.use(monitor.onSample(() => following.run()));
+  const nfsTwins = new NfsTwins({
+    tree: parts.tree,
+    self: monitor.uuid,
+    client: () => parts.poolWatch.list().find(({ client }) => client !== undefined)?.client,
+    activeName: (host) => inventory.host(host)?.cstate === HostState.active ? hostName(host) : undefined,
+    health,
+  });
+  every(60_000, "compare the NFS client IDs of the hosts", async () => {
+    if (await storage.refusal({ atGlance: true }) === undefined) await nfsTwins.look();
+  }).run();
   if (parts.hypervisor.driver === "QEMU") {
     every(60_000, "limit the logs of serial consoles", tidyLogs);
     every(

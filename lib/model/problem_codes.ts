@@ -299,6 +299,11 @@ export const PROBLEM_CODES = {
     "Network rules had to be repaired",
     msg`Keep other programs, such as nftables.service, from flushing virtxd's rules`,
   ],
+  nfs_client_shared: [
+    "warning",
+    "Hosts share an NFS client ID",
+    msg`Give each host its own "options nfs nfs4_unique_id=…" in /etc/modprobe.d/nfs.conf, and reboot it`,
+  ],
   nic_disconnected: [
     "warning",
     "NIC is disconnected",

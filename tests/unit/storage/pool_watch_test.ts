@@ -10,9 +10,11 @@ import { MOUNTS_FILE } from "../../../lib/posix/mounts.ts";
 import type { FileSystemFacts } from "../../../lib/posix/structs.ts";
 import { Tree } from "../../../lib/posix/tree.ts";
 import { delay } from "../../../lib/std/delay.ts";
+import { NfsTwins } from "../../../lib/storage/nfs_twins.ts";
 import { PoolWatch } from "../../../lib/storage/pool_watch.ts";
 import { Pools } from "../../../lib/storage/pools.ts";
 import { type LogLine, recordingLogger } from "../../support/api_fixture.ts";
+import { SharedStorage } from "../../support/shared_storage.ts";
 
 const GIB = 1 << 30;
 const ROOT = "21 1 8:1 / / rw shared:1 - ext4 /dev/sda1 rw\n";
@@ -239,4 +241,32 @@ Deno.test("the lease timing on GFS2 is judged by the host's own settings, once c
   assert.equal(await flaws(), "");
   host.gfs2StallS = 71;
   assert.match(await flaws() ?? "", /stalls for up to 71 s .* at least 12$/);
+});
+
+Deno.test("hosts find out by themselves that they have one NFS client ID", async () => {
+  await using shared = await SharedStorage.create();
+  const clients = new Map([["a", "nfs4_unique_id x"], ["b", "nfs4_unique_id x"], ["c", "host name c"]]);
+  const active = new Set(["a", "b", "c", "local"]);
+  /** As after a restart of each. */
+  const reasons = async (): Promise<readonly string[]> => {
+    const hosts = [...active].map((self) => {
+      const health = new Health();
+      const activeName = (host: string): string | undefined => active.has(host) ? host : undefined;
+      const client = (): string | undefined => clients.get(self);
+      return { health, twins: new NfsTwins({ tree: shared.tree, self, client, activeName, health }) };
+    });
+    for (const { twins } of [...hosts, ...hosts]) await twins.look();
+    return hosts.flatMap(({ health }) => health.conditions.map(({ reason }) => String(reason)));
+  };
+  const [first = "", ...others] = await reasons();
+  assert.match(first, /^hosts a, b have the same nfs4_unique_id x, /);
+  assert.deepEqual(others, [first]);
+  active.delete("b");
+  assert.deepEqual(await reasons(), []);
+  active.add("b");
+  clients.set("b", "nfs4_unique_id y");
+  assert.deepEqual(await reasons(), []);
+  clients.clear();
+  await reasons();
+  assert.deepEqual([...Deno.readDirSync(shared.tree.at(".virtxd/nfs-clients"))], []);
 });
