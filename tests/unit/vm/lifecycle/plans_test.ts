@@ -97,6 +97,36 @@ Deno.test("the disks of a VM that a dead host has defined too are not deleted", 
   await bothWarn(runs.update(vm, { ...WEB, disks: [] }), /^$/);
 });
 
+Deno.test("a VM only loses an LVM volume with its deletion if that is to be permanent", async () => {
+  await using host = await VmHost.start();
+  const { vms, storage: { disks, trash }, host: { hypervisor, monitor } } = host;
+  const vm = await vms.create({ vmdef: WEB, host: "" });
+  // Unit tests have no LVM.
+  const volume = "/dev/virtxd.san/web.disk1";
+  const xml = await hypervisor.definition(vm);
+  const asVolume = (disk: string): string =>
+    disk.replace(`file='${DATA.path}'`, `dev='${volume}'`).replace("type='file'", "type='block'");
+  await hypervisor.define(
+    xml.replace(/<disk .*?<\/disk>/gs, (disk) => disk.includes(DATA.path) ? asVolume(disk) : disk),
+  );
+  await monitor.refresh(vm);
+  const mark = disks.mark.bind(disks);
+  disks.mark = (path) =>
+    path === volume ? Promise.resolve({ inode: "LVM-1", bytes: 4 << 20, modified: "0" }) : mark(path);
+  const destroyed: string[] = [];
+  disks.destroy = (path) => Promise.resolve(void destroyed.push(path));
+
+  await bothRefuse(
+    runsOf(host).delete(vm),
+    /volume ".*web\.disk1" cannot be restored.*permanently \(--now\)/,
+  );
+  assert.deepEqual([destroyed, await trash.list(), (await vms.get(vm)).def.name], [[], [], "web"]);
+  await vms.check.delete(vm, { deletestorage: false });
+  await vms.check.delete(vm, { deletestorage: true, pruned: true });
+  await vms.delete(vm, { deletestorage: true, now: true });
+  assert.deepEqual([destroyed, await trash.list()], [[volume], []]);
+});
+
 Deno.test("a create is refused for a taken name, a taken disk and a source that it lacks", async () => {
   await using host = await VmHost.start();
   await host.vms.create({ vmdef: WEB, host: "" });
