@@ -71,7 +71,7 @@ const PREPARED_BY: Partial<Record<ActionName, readonly ActionName[]>> = {
   restoreOneDisk: ["addDisk", "backup"],
   revert: ["snapshot"],
   undeleteUnderAnotherName: ["delete"],
-  useStaleName: ["backup", "rename", "deleteForGood"],
+  useStaleName: ["backup", "deleteForGood", "create", "useExportOfNamesake"],
 };
 /** The other steps stay random, in case the preparations alone lead nowhere. */
 const PREPARING_SHARE = 0.7;
