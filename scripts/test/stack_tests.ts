@@ -13,7 +13,6 @@ const MODULAR_GUEST_TESTS: readonly string[] = ["lab/writing_guest"];
 
 /** The other tests in which a guest's data or its lease depends on what QEMU and libvirt do. */
 const ENGINE_TESTS: readonly string[] = [
-  "lab/disk_copies",
   "lab/features/adoption/running_guest",
   "lab/features/backups/backups",
   "lab/features/imports/live_import",
@@ -22,7 +21,6 @@ const ENGINE_TESTS: readonly string[] = [
   "lab/io_error",
   "lab/iscsi",
   "lab/leases",
-  "lab/migration",
   "lab/migration_bitmaps",
   "lab/migration_state",
   "lab/migration_variables",

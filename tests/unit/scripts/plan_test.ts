@@ -159,7 +159,7 @@ Deno.test("each stack runs the writing guests after a survey of its own, and one
     "tests/lab/writing_guest_test.ts",
     "tests/modular/single_host_test.ts",
   ]);
-  for (const file of [...guests, "tests/lab/migration_test.ts"]) {
+  for (const file of [...guests, "tests/lab/migration_bitmaps_test.ts"]) {
     assert.ok(filesOn("trixie").includes(file), file);
   }
   for (const file of [...guests, "tests/lab/domain_xml_test.ts"]) {
