@@ -14,6 +14,7 @@ import { WriterDisk } from "../lab/support/writer_guest.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { IS_LONG } from "../support/walk_length.ts";
+import { throttle } from "./support/throttle.ts";
 
 const PATIENCE_MS = 180_000;
 const SILENCE_S = IS_LONG ? 300 : 45;
@@ -55,8 +56,11 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
   const traveller = new Traveller(cluster, await create());
   await traveller.start();
   await goesOn();
-  // The firmware polls for the end of its request, and would take a whole processor.
-  await cluster.host(1).exec(["sh", "-c", "renice 19 $(ls /proc/$(pgrep qemu-system)/task)"]);
+  const qemu = (await cli.must("pgrep qemu-system")).trim();
+  const waitThrottled = async (ms: number): Promise<void> => {
+    await using _throttled = await throttle(cli, qemu);
+    await delay(ms);
+  };
   const other = await Traveller.idle(cluster, "other");
   const step = dependentSteps(t);
 
@@ -69,7 +73,7 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
 
   await step("it is gone for 10 s", async () => {
     await target.kill();
-    await delay(10_000);
+    await waitThrottled(10_000);
     await target.restart();
     await goesOn();
   });
@@ -77,6 +81,7 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
   await step(`it drops all packets for ${SILENCE_S} s, and other VMs are served meanwhile`, async () => {
     {
       await using _hole = await target.blackhole();
+      await using _throttled = await throttle(cli, qemu);
       const away = delay(1_000 * SILENCE_S);
       await delay(30_000);
       await other.start();
@@ -90,7 +95,7 @@ Deno.test("a guest waits for a target that is away, and then goes on", async (t)
 
   await step("a guest that waits can be killed", async () => {
     await using _hole = await target.blackhole();
-    await delay(10_000);
+    await waitThrottled(10_000);
     await traveller.powerOff();
     assert.deepEqual(await traveller.guests(), []);
   });

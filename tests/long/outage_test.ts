@@ -15,23 +15,11 @@ import { WriterDisk } from "../lab/support/writer_guest.ts";
 import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { walkLength } from "../support/walk_length.ts";
 import { boot, end } from "./support/contested_disk.ts";
+import { throttle } from "./support/throttle.ts";
 
 /** Both outlast the 100 s after which the host counts as dead. */
 const OUTAGE_S = walkLength("VIRTX_TEST_OUTAGE_S", { short: 110, long: 300 });
 const OPTIONS = { args: ["--lease-io-timeout", "5"] };
-
-/**
- * Lets processes run for a tenth of each second, until disposed. A guest whose firmware waits for its disk
- * would keep a core busy.
- */
-async function throttle(cli: CliHost, pids: string): Promise<AsyncDisposable> {
-  await cli.must("touch /run/throttle");
-  await cli.must(`pids="${pids}"
-    while [ -e /run/throttle ]; do
-      kill -STOP $pids; sleep 0.9; kill -CONT $pids; sleep 0.1
-    done &>/dev/null </dev/null &`);
-  return { [Symbol.asyncDispose]: async () => void await cli.must("rm /run/throttle") };
-}
 
 Deno.test("an outage of /vms costs the least it can", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
