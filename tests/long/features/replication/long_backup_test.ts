@@ -8,13 +8,13 @@ import { awaitedLater } from "../../../../lib/std/background.ts";
 import { decodeManifest, encodeManifest } from "../../../../lib/storage/backups/backup_manifest.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
-import { IS_LONG } from "../../../support/walk_length.ts";
+import { IS_LONG, sampleOf } from "../../../support/walk_length.ts";
 import { BackedUpSource, DISK } from "./backed_up_source.ts";
 
-/** The short form kills with half a snapshot, and with a whole backup whose snapshot is not merged. */
+/** The short form kills with half a snapshot, or with a whole backup whose snapshot is not merged. */
 const KILL_POINTS = IS_LONG
   ? ["backup.tracked", "snapshot.topped", "snapshot.taken", "backup.finished", "snapshot.switched"]
-  : ["snapshot.topped", "backup.finished"];
+  : sampleOf(["snapshot.topped", "backup.finished"], 1);
 /** A full backup then takes 45 s, which leaves time for a whole cycle. */
 const FULL_BANDWIDTH_MIB = 3;
 /** An increment of these takes as long at 1 MiB/s. */
