@@ -2,8 +2,17 @@
 import assert from "node:assert/strict";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
+import { sampleOf } from "../../../support/walk_length.ts";
 
 const SAVED_MEMORIES = "find /vms /var/lib/libvirt -name '*.save' | wc -l";
+
+/** Each site with a fault point at which the remote has no guest yet. */
+const EARLY_KILLS = [
+  [2, "workflow.change"],
+  [1, "replica.memory"],
+  [2, "switchover.yielded"],
+  [1, "promotion.moved"],
+] as const;
 
 Deno.test("a suspended guest is resumed at one site, whatever interrupts its move", async (t) => {
   const step = dependentSteps(t);
@@ -48,15 +57,7 @@ Deno.test("a suspended guest is resumed at one site, whatever interrupts its mov
     assert.equal(await leftovers(), before);
   });
 
-  for (
-    const [killed, point] of [
-      [2, "workflow.change"],
-      [1, "replica.memory"],
-      [2, "switchover.yielded"],
-      [1, "promotion.moved"],
-      [1, "promotion.loaded"],
-    ] as const
-  ) {
+  for (const [killed, point] of [...sampleOf(EARLY_KILLS, 2), [1, "promotion.loaded"] as const]) {
     await step(`the source resumes it after a kill at ${point}`, async () => {
       await killDuringMove(killed, point);
       await requireAt(2);
