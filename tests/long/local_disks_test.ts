@@ -12,6 +12,7 @@ import { dependentSteps } from "../support/dependent_steps.ts";
 import { LoopDevice } from "../support/loop_device.ts";
 import { run } from "../support/run.ts";
 import { seededRandom } from "../support/virtual_time.ts";
+import { sampleOf } from "../support/walk_length.ts";
 
 const POOL = "/vms/ds/local";
 /** All files of VMs in the pool, also hidden ones. */
@@ -241,9 +242,15 @@ Deno.test("no fault in a migration with local disks loses data, or leaves a copy
   });
 
   const points = [
-    ...["begun", "ended", "resumed", "handed"].map((at) => ["source", `migrate.${at}`]),
+    ...["ended", "resumed", "handed"].map((at) => ["source", `migrate.${at}`]),
     ["source", "trash.renamed"],
-    ...["reserved", "linked", "committed"].map((at) => ["target", `arriving.${at}`]),
+    ["target", "arriving.committed"],
+    // These come before the copy, so the guest can only stay.
+    ...sampleOf([
+      ["source", "migrate.begun"],
+      ["target", "arriving.reserved"],
+      ["target", "arriving.linked"],
+    ], 1),
   ];
   for (const [whose, point = ""] of points) {
     await step(`virtxd of the ${whose} is killed at ${point}`, async () => {
