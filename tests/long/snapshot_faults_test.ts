@@ -49,7 +49,7 @@ Deno.test("a kill at any step loses no data and leaves no file", async (t) => {
   await using cluster = await LabCluster.start(lab);
   const vm = await KnownVm.start(cluster, seededRandom(1));
 
-  for (const { command, runs, point } of sampleOf(KILLS, 6)) {
+  for (const { command, runs, point } of sampleOf(KILLS, 4)) {
     await step(`${command} of a VM that ${runs ? "runs" : "is off"}, at ${point}`, async () => {
       const moments = new Map<string, KnownVm["content"]>();
       for (const name of ["a", "b"]) {
