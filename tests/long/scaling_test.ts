@@ -9,6 +9,7 @@ import { tracedCalls } from "../support/traced.ts";
 import { askAsHost } from "../lab/support/secured_hosts.ts";
 import { TwoSites } from "../lab/support/two_sites.ts";
 import { pairVault } from "../lab/support/vault_sites.ts";
+import { haltUefiGuests } from "./support/halted_firmware.ts";
 
 const IMAGES = "/var/lib/libvirt/images";
 
@@ -58,6 +59,7 @@ Deno.test("the routes of replication, vaults and adoption do not scan the VMs of
       absentHosts.push(await addAbsentHosts(await host.path("/vms"), FEW_AND_MANY, authority));
     },
   });
+  await haltUefiGuests(sites.lab.lab.hosts);
   const faults: string[] = [];
   let definitionsOpened = 0;
   /** Traces the daemons of both sites. */
