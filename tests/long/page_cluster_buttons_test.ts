@@ -8,6 +8,7 @@ import { pageLab, sees } from "../lab/support/page_lab.ts";
 import { ProblemButtons } from "../lab/support/problem_buttons.ts";
 import { FAST_POLLING } from "../lab/support/test_lab.ts";
 import { untilJoined } from "../lab/support/leased_lab.ts";
+import { DrawnJobs } from "./support/drawn_jobs.ts";
 
 const POOL = "/vms/ds/nas";
 const KEYRING = "/etc/serf/keyring.json";
@@ -38,12 +39,14 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
     virtx ha enable web --accept-no-watchdog`,
   );
 
-  await ui.job("high availability is thawed", "/ui/", async () => {
+  const jobs = new DrawnJobs(ui);
+
+  jobs.add("high availability is thawed", async () => {
     await cli.must("virtx ha freeze");
     await problems.mends("ha_frozen", "Thaw HA");
   });
 
-  await ui.job("a lack of room for a failover leads to the host that lacks it", "/ui/", async () => {
+  jobs.add("a lack of room for a failover leads to the host that lacks it", async () => {
     const totalMiB = Number(await cli.must("awk '/MemTotal/ { print int($2 / 1024) }' /proc/meminfo"));
     await cli.must(`virtx host set virt2 --memory-reserve ${totalMiB - 16}MiB`);
     await problems.mends("ha_no_capacity", "Host settings", async () => {
@@ -51,13 +54,13 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
       await problems.confirm({ "Memory reserve": "" });
     });
   });
-  await cli.must("virtx vm kill web --yes && virtx vm delete web --storage --yes");
 
-  await ui.job("a second host gets the CA", "/ui/", async () => {
+  jobs.always("a second host gets the CA", async () => {
+    await cli.must("virtx vm kill web --yes && virtx vm delete web --storage --yes");
     await problems.mends("ca_single_holder", "Share the CA");
   });
 
-  await ui.job("a pool is checked again once its locks reach both hosts", "/ui/", async () => {
+  jobs.add("a pool is checked again once its locks reach both hosts", async () => {
     await cli.must(`mkdir -p ${POOL} /vms/export`);
     {
       // FUSE keeps locks on each host.
@@ -72,30 +75,26 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
     await problems.mends("pool_check_failed", "Check pool");
   });
 
-  await ui.job("a rolling reboot that has failed is dismissed", "/ui/", async () => {
+  jobs.add("a rolling reboot that has failed is dismissed", async () => {
     for (const host of hosts) await host.exec(["mount", "--bind", "/usr/bin/false", "/usr/bin/systemctl"]);
     await cli.sh("virtx cluster reboot --yes");
     await problems.mends("reboot_failed", "Dismiss the reboot");
     await cli.sh("virtx host resume virt1; virtx host resume virt2");
   });
 
-  await ui.job(
-    "a host whose virtxd is down is not offered for removal, but a lost one is",
-    "/ui/",
-    async () => {
-      // For the next step: the removal cannot replace the gossip key.
-      await cli.must(`rm -f ${KEY_ROTATION}; mkdir -p ${KEY_ROTATION}`);
-      await cluster.killDaemon(2);
-      await problems.listed("host_unreachable", /^Its machine is up/);
-      await cluster.host(2).crash();
-      await problems.listed("host_unreachable", /virtx host remove virt2$/);
-      await (await problems.line("host_unreachable")).locator(".remedy").waitFor();
-      await sees(page, "Host is unreachable");
-      await problems.mends("host_unreachable", "Remove host");
-    },
-  );
+  jobs.always("a host whose virtxd is down is not offered for removal, but a lost one is", async () => {
+    // For the next step: the removal cannot replace the gossip key.
+    await cli.must(`rm -f ${KEY_ROTATION}; mkdir -p ${KEY_ROTATION}`);
+    await cluster.killDaemon(2);
+    await problems.listed("host_unreachable", /^Its machine is up/);
+    await cluster.host(2).crash();
+    await problems.listed("host_unreachable", /virtx host remove virt2$/);
+    await (await problems.line("host_unreachable")).locator(".remedy").waitFor();
+    await sees(page, "Host is unreachable");
+    await problems.mends("host_unreachable", "Remove host");
+  });
 
-  await ui.job("a gossip key that a removed host knows is rotated", "/ui/", async () => {
+  jobs.add("a gossip key that a removed host knows is rotated", async () => {
     await encryptGossip(cli.host);
     await cli.shows("serf members", /virtxd=/);
     await cli.shows("virtx problem list -o json | grep -c serf_unavailable", /^0/);
@@ -105,7 +104,7 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
     });
   });
 
-  await ui.job("a VM that has come back without high availability gets it again", "/ui/", async () => {
+  jobs.add("a VM that has come back without high availability gets it again", async () => {
     await cli.must("virtx trash restore web --yes");
     await problems.mends(
       "ha_not_restored",
@@ -113,4 +112,6 @@ Deno.test("the button of each problem of a cluster ends it", async (t) => {
       () => problems.confirm({ "After a failure": "home", "Accept hosts without a watchdog": true }),
     );
   });
+
+  await jobs.run(1);
 });

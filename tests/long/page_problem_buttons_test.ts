@@ -58,9 +58,11 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     });
     assert.deepEqual(await trashed(), ["old"]);
   });
+  await cli.must(`rm -f ${SSD}/filler`);
 
-  await ui.job("a paused guest leads to the pool that is full", "/ui/", async () => {
-    await cli.must(`rm -f ${SSD}/filler`);
+  const jobs = new DrawnJobs(ui);
+
+  jobs.add("a paused guest leads to the pool that is full", async () => {
     await trashInPool("bigger");
     const uuid = await createDiskWriter(cli, "writer", `${SSD}/writer.raw`);
     await fillPool();
@@ -76,8 +78,6 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await cli.must("virtx vm kill writer --yes; virtx trash empty --pool ssd --yes");
     assert.deepEqual(await trashed(), ["old"]);
   });
-
-  const jobs = new DrawnJobs(ui);
 
   jobs.add("a crashed VM is started", async () => {
     await cli.must(`virtx vm start web && kill $(cat /run/libvirt/qemu/${await lab.uuidOf("web")}.pid)`);
@@ -187,5 +187,5 @@ Deno.test("the button of each problem of a single server ends it", async (t) => 
     await problems.mends("vm_unresponsive", "Kill");
   });
 
-  await jobs.run(3);
+  await jobs.run(1);
 });

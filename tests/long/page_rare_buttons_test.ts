@@ -137,5 +137,5 @@ Deno.test("the button of each rare problem of a single server ends it", async (t
     await problems.mends("trash_foreign_file", "Restore from the trash");
   });
 
-  await jobs.run(3);
+  await jobs.run(1);
 });

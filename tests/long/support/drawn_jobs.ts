@@ -2,18 +2,32 @@
 import type { PageJobs } from "../../lab/support/page_jobs.ts";
 import { sampleOf } from "../../support/walk_length.ts";
 
-/** Like jobs that start at the home page. None may need what another has left. */
+interface Job {
+  readonly name: string;
+  readonly work: () => Promise<void>;
+  readonly isFixed: boolean;
+}
+
+/** Like jobs that start at the home page. None may need what a drawn one has left. */
 export class DrawnJobs {
-  readonly #jobs: (() => Promise<void>)[] = [];
+  readonly #jobs: Job[] = [];
 
   constructor(readonly ui: PageJobs) {}
 
   add(name: string, work: () => Promise<void>): void {
-    this.#jobs.push(() => this.ui.job(name, "/ui/", work));
+    this.#jobs.push({ name, work, isFixed: false });
   }
 
-  /** Does as many as asked, which the seed draws, or all in the long form. */
+  /** Adds a job that every run does, in its place among the drawn ones. */
+  always(name: string, work: () => Promise<void>): void {
+    this.#jobs.push({ name, work, isFixed: true });
+  }
+
+  /** Does the fixed jobs and as many others as asked, which the seed draws, or all in the long form. */
   async run(count: number): Promise<void> {
-    for (const job of sampleOf(this.#jobs, count)) await job();
+    const drawn = sampleOf(this.#jobs.filter(({ isFixed }) => !isFixed), count);
+    for (const job of this.#jobs) {
+      if (job.isFixed || drawn.includes(job)) await this.ui.job(job.name, "/ui/", job.work);
+    }
   }
 }

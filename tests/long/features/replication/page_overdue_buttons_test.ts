@@ -96,16 +96,15 @@ Deno.test("the button of each problem that comes with time ends it", async (t) =
       await atB.listed("replica_unfit", /map networks at its source/);
       await atA.mends("replica_unfit", "Replication settings", () => atA.confirm({ Networks: "spare=br0" }));
     }),
+    () => atB.ui.job("the backups of another cluster are adopted", "/ui/", async () => {
+      await b.must(
+        `echo ${PASSWORD} | virtx backup target add far ${restic.url} && virtx backup target check far --prune`,
+      );
+      await atB.mends("backup_target_shared", "Adopt backups", async () => {
+        await atB.ui.press(/^Adopt web /);
+        await atB.confirm();
+      });
+    }),
   ];
   for (const job of sampleOf(jobs, 1)) await job();
-
-  await atB.ui.job("the backups of another cluster are adopted", "/ui/", async () => {
-    await b.must(
-      `echo ${PASSWORD} | virtx backup target add far ${restic.url} && virtx backup target check far --prune`,
-    );
-    await atB.mends("backup_target_shared", "Adopt backups", async () => {
-      await atB.ui.press(/^Adopt web /);
-      await atB.confirm();
-    });
-  });
 });

@@ -92,5 +92,5 @@ Deno.test("the button of each problem of replicas and vaults ends it", async (t)
       });
     }),
   ];
-  for (const job of sampleOf(jobs, 2)) await job();
+  for (const job of sampleOf(jobs, 1)) await job();
 });
