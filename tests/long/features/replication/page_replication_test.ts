@@ -5,16 +5,18 @@ import { KnownVm } from "../../../lab/support/known_vm.ts";
 import { PageJobs } from "../../../lab/support/page_jobs.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { seededRandom } from "../../../support/virtual_time.ts";
+import { visitSharedServer } from "./shared_servers.ts";
 
 const REPLICAS = "/ui/replication/replicas";
 const REMOTE_VMS = "/ui/replication/vms";
 const REMOTES = "/ui/replication/remotes";
 
-Deno.test("an administrator moves a VM between two clusters in the web UI", async (t) => {
+Deno.test("an administrator visits another cluster in the web UI, and moves a VM there", async (t) => {
   await using sites = await TwoSites.up();
   await using browser = await Browser.start();
+  await visitSharedServer(t, sites, browser);
   const open = async (n: number) => {
-    const body = { name: "ann", role: "admin", expires: Date.now() + 86_400_000 };
+    const body = { name: "ada", role: "admin", expires: Date.now() + 86_400_000 };
     const { token } = await sites.hosts.daemon(n).json<{ token: string }>("POST", "/tokens", body);
     const page = await (await browser.person(`https://${sites.desk(n).host.address}:8080`)).newPage();
     await page.goto("/");

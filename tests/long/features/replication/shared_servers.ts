@@ -1,21 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Browser, signIn } from "../../../lab/support/browser.ts";
+import { type Browser, signIn } from "../../../lab/support/browser.ts";
 import { PageJobs } from "../../../lab/support/page_jobs.ts";
-import { TwoSites } from "../../../lab/support/two_sites.ts";
+import type { TwoSites } from "../../../lab/support/two_sites.ts";
 import { pairVault } from "../../../lab/support/vault_sites.ts";
 
 const SERVERS = "/ui/servers/overview";
 
-Deno.test("one login shows two servers, and opens a console on the other", async (t) => {
-  await using sites = await TwoSites.up();
-  await using browser = await Browser.start();
+/** Steps in which one login shows two servers. They need sites without tokens, and leave b a vault. */
+export async function visitSharedServer(
+  t: Deno.TestContext,
+  sites: TwoSites,
+  browser: Browser,
+): Promise<void> {
   const a = sites.desk(1);
   const b = sites.desk(2);
   const originOf = (n: number): string => `https://${sites.desk(n).host.address}:8080`;
-  await a.must("virtx vm create --name web --memory 64MiB --disk size=2MiB --start");
-  await b.must("virtx vm create --name db --memory 64MiB --disk size=2MiB --start");
-  const page = await (await browser.person(originOf(1), originOf(2))).newPage();
+  await a.must("virtx vm create --name blog --memory 64MiB --disk size=2MiB --start");
+  await b.must("virtx vm create --name shop --memory 64MiB --disk size=2MiB --start");
+  const person = await browser.person(originOf(1), originOf(2));
+  const page = await person.newPage();
   await page.goto("/");
   await signIn(page, (await a.must("virtx token create ann --role admin")).trim());
   const jobs = new PageJobs(t, browser, page);
@@ -34,7 +38,7 @@ Deno.test("one login shows two servers, and opens a console on the other", async
   });
 
   await jobs.job("one click into the other, under the same name and the lower role", SERVERS, async () => {
-    await jobs.press("db");
+    await jobs.press("shop");
     await page.waitForURL((url) => url.origin === originOf(2) && url.hash === "");
     await page.getByText(/ann@a-\w{6} · operator/).first().waitFor();
     await openConsole();
@@ -42,7 +46,7 @@ Deno.test("one login shows two servers, and opens a console on the other", async
   });
 
   await jobs.job("the way back keeps the first session", originOf(2) + SERVERS, async () => {
-    await jobs.press("web");
+    await jobs.press("blog");
     await page.waitForURL((url) => url.origin === originOf(1));
     await page.getByText("ann · admin").first().waitFor();
     assert.equal(await a.must("virtx token list -o name"), "ann\n");
@@ -62,4 +66,6 @@ Deno.test("one login shows two servers, and opens a console on the other", async
       assert.match(await b.must(`curl --silent --insecure ${request}`), /"denied"/);
     }
   });
-});
+
+  await person.close();
+}
