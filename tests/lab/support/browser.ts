@@ -14,6 +14,8 @@ const PATIENCE_MS = 120_000;
 const WIDE = { width: 1440, height: 900 }, NARROW = { width: 375, height: 740 };
 /** The last one is that of a new page, so a test goes on with it. */
 const LOOKS = [[NARROW, "dark"], [NARROW, "light"], [WIDE, "dark"], [WIDE, "light"]] as const;
+/** axe sees one of this many screens. CI has few, and always the same seed, so there it sees all. */
+const AXE_STRIDE = Deno.mainModule.includes("/tests/long/") ? 3 : 1;
 
 /** If this variable names a directory, {@link Browser.inspect} puts screenshots there. */
 const SCREENSHOTS = Deno.env.get("VIRTX_SCREENSHOTS");
@@ -99,17 +101,23 @@ export class Browser implements AsyncDisposable {
   /**
    * Looks at what a page shows, wide and narrow, light and dark. It notes what axe finds against
    * WCAG 2.2 AA or its own advice, and what is wider than the window. axe is costly, so it gets one
-   * of the four looks, in turn from one that the seed chooses. The long form gives it all.
+   * of the four looks, in turn from one that the seed chooses, and in tests/long only of some screens.
+   * The long form gives it all.
    */
   async inspect(page: Page, name: string): Promise<void> {
-    await page.evaluate(`globalThis.axe ? 0 : (() => { ${axe.source} })()`);
-    const turn = (SEED + this.#inspections++) % LOOKS.length;
+    const turn = (SEED + this.#inspections++) % (LOOKS.length * AXE_STRIDE);
     for (const [at, [size, colorScheme]] of LOOKS.entries()) {
+      const isForAxe = IS_LONG || at * AXE_STRIDE === turn;
+      // Colours change no widths.
+      if (colorScheme === "dark" && !isForAxe && !SCREENSHOTS) continue;
       await page.setViewportSize(size);
       await page.emulateMedia({ colorScheme });
       const look = `${name}-${size.width}-${colorScheme}`;
       const breaches = await page.evaluate<string[]>(OVERFLOWS);
-      if (IS_LONG || at === turn) breaches.push(...await page.evaluate<string[]>(VIOLATIONS));
+      if (isForAxe) {
+        await page.evaluate(`globalThis.axe ? 0 : (() => { ${axe.source} })()`);
+        breaches.push(...await page.evaluate<string[]>(VIOLATIONS));
+      }
       this.#offences.push(...breaches.map((breach) => `${look}: ${breach}`));
       if (SCREENSHOTS) await page.screenshot({ path: `${SCREENSHOTS}/${look}.png`, caret: "initial" });
     }
