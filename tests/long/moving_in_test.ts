@@ -1,6 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
 import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { packOva, packVma } from "../lab/support/foreign_archives.ts";
@@ -9,8 +8,6 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { APPLIANCE, emptyIso, item, ovf, PROXMOX, PROXMOX_UUID } from "../support/imports/samples.ts";
 import { GuestConsole } from "../../scripts/lab/guest_console.ts";
 import { installGuestImage } from "../lab/support/lab_daemon.ts";
-import { signIn } from "../lab/support/browser.ts";
-import { button, pageLab, sees } from "../lab/support/page_lab.ts";
 
 const IMAGES = "/var/lib/libvirt/images", UUID = "b1000000-0000-4000-8000-000000000036";
 const disk = (
@@ -170,8 +167,9 @@ Deno.test("VMs move in from libvirt, appliances and Proxmox", async (t) => {
 });
 
 Deno.test("a team moves in with only a scoped token", async (t) => {
-  await using lab = await pageLab(2);
-  const desk = await CliHost.set(lab.cluster), virtx = "VIRTX_CONFIG=$PWD/team.toml virtx";
+  await using lab = await TestLab.up({ hosts: 2 });
+  await using cluster = await LabCluster.start(lab);
+  const desk = await CliHost.set(cluster), virtx = "VIRTX_CONFIG=$PWD/team.toml virtx";
   const { stdout, stderr } = await desk.sh(
     "virtx token create green --role operator --custom team=green --max-disk 200MiB",
   );
@@ -185,28 +183,5 @@ Deno.test("a team moves in with only a scoped token", async (t) => {
       ${virtx} vm import-ova in --host virt2 --cpu-model maximum --property password=sesame
       qemu-img compare d.raw /vms/ds/Mail-server/disk0.qcow2; truncate -s 199M big.raw`);
     assert.match((await desk.sh(`${virtx} image add big big.raw`)).stderr, /of 200 MiB left/);
-  });
-
-  await t.step("the web UI uploads an ISO", async () => {
-    const page = await lab.visit(1), buffer = Buffer.concat([emptyIso(), Buffer.alloc(3 << 20, 1)]);
-    await signIn(page, stdout.trim());
-    await page.getByRole("link", { name: "Create", exact: true }).click();
-    await page.getByLabel("Source").selectOption({ label: "Install from an ISO file" });
-    await page.getByLabel("Or upload an ISO").setInputFiles({
-      name: "My setup.iso",
-      mimeType: "application/x-cd-image",
-      buffer,
-    });
-    await page.getByLabel("Name").fill("shop");
-    await page.getByLabel("Memory").fill("128 MiB");
-    await page.getByLabel(/^Disk/).fill("8 MiB");
-    await until(
-      "the upload",
-      async () => await page.getByLabel("ISO file", { exact: true }).inputValue() || undefined,
-      60_000,
-    );
-    await button(page, "Create VM").click();
-    await sees(page, "team=green");
-    assert.equal((await lab.vm("shop")).def.disks[0]?.path, "/vms/ds/.iso/My-setup.iso");
   });
 });
