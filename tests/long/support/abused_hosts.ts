@@ -6,6 +6,7 @@ import { Runstate } from "../../../lib/model/enums.ts";
 import { residentMiB } from "../../support/resident_memory.ts";
 import { seededRandom } from "../../support/virtual_time.ts";
 import { disk, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { IS_LONG } from "../../support/walk_length.ts";
 import { FuseStorage } from "../../lab/support/fuse_storage.ts";
 import { LabDaemon } from "../../lab/support/lab_daemon.ts";
 import { settled } from "../../lab/support/invariants.ts";
@@ -21,7 +22,8 @@ const HOSTS = 3;
 const VICTIMS = 4;
 /** The time limit for answers to a good client. */
 const PATIENCE_MS = 30_000;
-const READ_PAUSE_MS = 20, CHANGE_PAUSE_MS = 500;
+const READ_PAUSE_MS = IS_LONG ? 20 : 200;
+const CHANGE_PAUSE_MS = 500;
 const SOCKET = "/run/virtxd/virtxd.sock";
 
 /** The results of a run. */
