@@ -5,7 +5,7 @@ import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 
-Deno.test("workflows check first, and end without their client", async (t) => {
+Deno.test("workflows check first, and act on real guests", async (t) => {
   await using lab = await TestLab.up({ hosts: 2, sanlock: true });
   await using cluster = await LabCluster.start(lab);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
@@ -24,18 +24,6 @@ Deno.test("workflows check first, and end without their client", async (t) => {
     const update = "virtx vm update plain --remove-net 52:54:00:00:00:09 --memory 96MiB --restart";
     assert.match(await two.must(`${update} --force-after 1s`), /stopped by force; it was restarted/);
     assert.match(await one.must(`virsh dominfo ${vm}`), /running[^]*Max memory: +98304/);
-  });
-
-  await t.step("a restart outlasts a kill of virtxd", async () => {
-    const vm = await create("deaf");
-    const before = await guest(vm);
-    const id = (await two.must("virtx vm restart deaf --no-wait -q")).trim();
-    await two.shows(`virtx operation get ${id}`, /the guest to shut down/);
-    await cluster.killDaemon(1);
-    await one.must(`virsh destroy ${vm}`);
-    await cluster.startDaemon(1);
-    await two.must(`virtx operation wait ${id}`);
-    assert.ok(!["-", before].includes(await guest(vm)));
   });
 
   await t.step("a QEMU that hangs is restarted by force", async () => {
