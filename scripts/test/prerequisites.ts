@@ -19,7 +19,6 @@ const BROWSER_DOWNLOADS: Readonly<Record<string, () => Promise<unknown>>> = {
   "scripts/test/guestfs.ts": guestfsEnvironment,
   "tests/long/support/installer_iso.ts": installerIso,
   "tests/long/support/s3_server.ts": seaweedProgram,
-  "tests/support/imports/vcsim.ts": async () => await hasGo() && await buildVcsim("/dev/null"),
 };
 
 /** The Debian packages that these test files need, beyond those of the demo. */
@@ -56,6 +55,10 @@ export async function installFor(
   for (const [module, download] of Object.entries(BROWSER_DOWNLOADS)) {
     // If one fails, only the files that need it are to fail.
     if (loaded.has(module)) await download().catch((error) => print(`${error.message}\n`));
+  }
+  // Once for Go's cache, or the files that use the simulator would each compile it.
+  if (dependencies.loadedBy(files).has("tests/support/imports/vcsim.ts") && await hasGo()) {
+    await buildVcsim("/dev/null").catch((error) => print(`${error.message}\n`));
   }
   if (files.includes("tests/long/page_windows_test.ts")) await secureBootTools();
   // Lab tests have no network either. If the installation fails, only that file is to fail, with the remedy.
