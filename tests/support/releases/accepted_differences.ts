@@ -43,18 +43,22 @@ export const ACCEPTED_DIFFERENCES: Readonly<Record<Recording, readonly string[]>
   ),
   effects: [
     "virtx vm start abig --host virt1 -o json: exits with 5 instead of 1", // it is refused before QEMU fails
-    // The first limit of a running disk waits for the next start, so no problem asks for a restart either.
+    // The first limit of a running disk waits for the next start, so no problem is about a VM either.
     "virtx vm update vf12 --disk /vms/ds/vf12/disk0.qcow2,bandwidth=5MiB --apply now-or-refuse -o json: exits with 5 instead of 0",
     "virtx vm update vf2 --disk /vms/ds/vf2/disk0.qcow2,iops=50 --apply now-or-refuse -o json: exits with 5 instead of 0",
     "virtx vm export vf2 -o json: lacks $.disks[].iops",
     "virtx vm export vf2 -o json: lacks $.disks[].iops: number",
     ...[
+      ...["causes[].reason_fields.subjects[].uuid", "reason_fields.subjects[].uuid"]
+        .flatMap((key) => [key, `${key}: string`]),
       "remedies[].role = operator",
       ...["remedies[].uuid", "remedy_fields.commands[].uuid"].flatMap((key) => [key, `${key}: string`]),
       "remedy_fields.subjects[]",
       ...["kind", "name", "uuid"].map((key) => `remedy_fields.subjects[].${key}`)
         .flatMap((key) => [key, `${key}: string`]),
       "remedy_fields.subjects[]: object",
+      "subject.uuid",
+      "subject.uuid: string",
     ].map((fact) => `virtx problem list -o json: lacks $[].${fact}`),
   ],
 };
