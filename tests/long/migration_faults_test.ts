@@ -9,7 +9,6 @@ import { Lun } from "../lab/support/lun.ts";
 import { MigrationCluster, Traveller } from "../lab/support/migration_cluster.ts";
 import { strike, type Victim, VICTIMS } from "../lab/support/migration_faults.ts";
 import { HALTABLE, haltAt } from "../lab/support/victim.ts";
-import { SEED } from "../support/drawn_seed.ts";
 import { IS_LONG, sampleOf } from "../support/walk_length.ts";
 
 /** The time limit for recovery after all faults have ended, even on a busy machine. */
@@ -47,6 +46,8 @@ const SHORT: readonly Case[] = [
   { vm: "file", when: 100, victim: "target libvirtd" },
   { vm: "file", when: "sending", victim: "source QEMU" },
 ];
+
+const DRAWN_CASES = 2;
 
 function* allCases(): Iterable<Case> {
   for (const vm of ["file", "held"] as const) {
@@ -137,8 +138,7 @@ Deno.test("whatever dies while a VM migrates, it is on one host in the end, and 
     }
   };
 
-  // CI has the chosen cases, and any other seed draws as many.
-  for (const one of SEED === 1 && !IS_LONG ? SHORT : sampleOf([...allCases()], SHORT.length)) {
+  for (const one of [...sampleOf([...allCases()], DRAWN_CASES), ...IS_LONG ? [] : SHORT]) {
     await step(`${one.vm} ${momentOf(one)}: ${one.victim}`, () => suffers(one));
   }
 });
