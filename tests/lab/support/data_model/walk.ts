@@ -65,18 +65,30 @@ export const REPLICATION_ACTIONS = [
 
 /** What makes a rarely possible action possible. A walk that waits for the action prefers these. */
 const PREPARED_BY: Partial<Record<ActionName, readonly ActionName[]>> = {
+  applyEarlierExport: ["backupLasting"],
+  applyRemoval: ["applyGrowthAndAddition", "declare", "declareAgain"],
   createForBlue: ["deleteLasting"],
   createForRed: ["deleteLasting"],
+  declareAgain: ["prune"],
+  deleteBackups: ["backup"],
+  deleteKeepingDisk: ["create", "deleteForGood"],
+  removeKeptFiles: ["addDisk", "deleteKeepingDisk", "removeDisk"],
   restoreDeleted: ["backup", "deleteForGood"],
   restoreOneDisk: ["addDisk", "backup"],
   revert: ["snapshot"],
+  revertDefinition: ["snapshot"],
+  revertPastKeptDisk: ["createForBlue"],
+  undelete: ["delete"],
+  undeleteAfterPathReuse: ["createForBlue"],
   undeleteUnderAnotherName: ["delete"],
+  undoRestore: ["restoreInPlace"],
+  useExportUnderOverlay: ["create", "deleteForGood"],
   useStaleName: ["backup", "deleteForGood", "create", "useExportOfNamesake"],
 };
 /** The other steps stay random, in case the preparations alone lead nowhere. */
 const PREPARING_SHARE = 0.7;
 
-const PROGRESS_STEPS = 50;
+const PROGRESS_STEPS = 20;
 const REPORTED_COMMANDS = 40;
 const REPORTED_LOG_LENGTH = 2_000;
 
