@@ -82,6 +82,7 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
     });
     await ui.press("Edit nightly");
     await ui.fill({ At: "03:00" });
+    await ui.settled(); // a later dry run would refuse the form before it is sent
     const meanwhile = ["backup", "job", "set", "nightly", "--max-hosts", "1"];
     await replay(meanwhile);
     await isRefused(/Someone else has changed this/);

@@ -155,7 +155,7 @@ Deno.test("an administrator does the jobs of a VM in a browser", async (t) => {
       return texts.join();
     };
     assert.equal(await offered("viewer --role viewer"), "");
-    assert.equal(await offered("green --role operator --custom team=green"), "");
+    assert.equal(await offered("green --role operator --custom team=green --no-private"), "");
     const own = await offered("red --role operator --custom team=red");
     assert.match(own, /Clone.*Move.*Revert.*Restore as new,Restore in isolation,Verify/);
     assert.doesNotMatch(own, /template|Export/);

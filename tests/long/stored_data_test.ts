@@ -6,8 +6,9 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { opensStoredData, requireListings } from "../lab/support/stored_data.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { recordedReleases, recording, RECORDINGS } from "../support/releases/recordings.ts";
-import { PATTERNS, type StoredState, unpack } from "../support/releases/stored_state.ts";
+import { clockAfter, shellWith, type StoredState, unpack } from "../support/releases/stored_state.ts";
 
+const SOCKET = "/run/virtxd/virtxd.sock";
 const [FIRST_RELEASE = "", ...LATER_RELEASES] = recordedReleases();
 
 // That release has no numbered format, certificates or leases. Its state.json says how it was made.
@@ -19,9 +20,10 @@ Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
     certified: false,
     prepare: (host) => unpack(host, `${RECORDINGS}/${FIRST_RELEASE}/state.tar.gz`),
   });
-  await using cluster = await LabCluster.start(lab);
+  const env = clockAfter(state.recordedAt);
+  await using cluster = await LabCluster.start(lab, { env });
   const desk = await CliHost.set(cluster);
-  const must = (line: string): Promise<string> => desk.must(PATTERNS + line);
+  const must = shellWith(desk, env);
 
   await t.step("definitions and operations read as they did", () => requireListings(must, state));
 
@@ -30,11 +32,11 @@ Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
     await desk.shows("ls /vms/xml/*/.journal | wc -l", /^0$/m);
     await desk.shows("virtx vm list -o name | grep -c doomed", /^0$/m);
     await must("test -e $(cat doomed.path)");
-    assert.deepEqual(await (await cluster.daemon(1).fetch("/readyz")).json(), { ready: true, degraded: [] });
   });
 
   await t.step("a VM that libvirt has lost returns from the registry", async () => {
     await must("virtx vm register $(cat unregistered.uuid) --host virt1 --yes && has unregistered 0 3");
+    await desk.shows(`curl -sS --unix-socket ${SOCKET} localhost/readyz`, /"ready":true,"degraded":\[\]/);
   });
 
   await t.step("a VM starts with its UEFI variables", async () => {
