@@ -159,7 +159,7 @@ Deno.test("secrets and user-data are compared, and never shown", async () => {
 });
 
 /** A configuration of every kind. */
-function everyKind(): readonly string[] {
+function everyKind(...jobSettings: readonly string[]): readonly string[] {
   const named = (type: string, ...lines: string[]): string =>
     block(`resource "virtx_${type}" "x"`, 'name = "x"', ...lines);
   return [
@@ -169,7 +169,7 @@ function everyKind(): readonly string[] {
     named("firewall", 'in { allow = "tcp:22" }'),
     named("preset", 'flags = { cpus = 2, disk = ["size=1MiB"] }'),
     named("port_forward", 'network = "lan"', "ports = 20443", "vm = virtx_vm.web.name"),
-    named("backup_job", 'selector = "all"', 'pool = "/vms"', 'schedule = "0 0 29 2 *"'),
+    named("backup_job", 'selector = "all"', 'schedule = "0 0 29 2 *"', ...jobSettings),
     vm(
       "web",
       `state = "stopped"\n disk { image = virtx_image.x.name }\n${DISK}${LAN}cloud_init { user = "me" }`,
@@ -183,7 +183,7 @@ const UNREFRESHED_PLAN_IS_EMPTY = "tofu plan -refresh=false -detailed-exitcode";
 Deno.test("a state and a configuration of 0.4.0 give an empty plan", async () => {
   await using own = await site();
   const { virtx, tofu } = own;
-  await own.write(...everyKind());
+  await own.write(...everyKind('pool = "/vms"')); // only a new job has to name it
   await tofu.apply();
   // That release accepted a pool that does not exist.
   await own.write(...everyKind(), vm("typo", block("osdisk", 'size = "1MiB"', 'pool = "/vms/ds/fsat"')));
