@@ -91,6 +91,8 @@ export async function firewallSteps(t: Deno.TestContext, hosts: WiredHosts): Pro
       ip link add br9 up address 02:00:00:00:00:09 type bridge; ip address add 10.79.0.1/24 dev br9`,
     );
   }
+  // It has a NAT of its own. Where only virtxd turns forwarding on, the host routes nothing else.
+  await hosts.in("h1", "echo 1 > /proc/sys/net/ipv4/ip_forward");
   await apply([]);
   for (const [n, on, index] of guests) await hosts.boot(n, on, index);
   for (const guest of ["g2", "g3", "g4"]) {
