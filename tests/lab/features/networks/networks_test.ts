@@ -139,8 +139,12 @@ Deno.test("a managed network connects guests on two hosts, and a firewall group 
     );
     const group = "virtx firewall create tagged --tag a=b";
     assert.match((await desk.sh(group)).stderr, /cannot filter the NICs of plain on br0; .*network adopt/s);
-    // The trash brings it back as it was, like a VM from before an upgrade.
-    await desk.must(`virtx vm delete plain --storage --yes && ${group} && virtx trash restore plain`);
+    await desk.must(`virtx vm delete plain --storage --yes && ${group}`);
+    assert.match(await desk.must("virtx trash restore plain 2>&1"), /NIC on br0 is disconnected/);
+    // With its link up, it is like a VM from before an upgrade.
+    const uuid = (await desk.must("virtx vm get plain -o template={uuid}")).trim();
+    const connect = `virsh dumpxml ${uuid} | sed '/<link state/d' | virsh define /dev/stdin`;
+    await lab.host(2).exec(["sh", "-ec", connect]);
     const remedy = /NIC \S+ of plain is on br0, where .* cannot filter it; run virtx network adopt plain/;
     await desk.shows("virtx problem list -o json || true", remedy);
     const create = "virtx vm create --host virt1 --memory 64MiB --disk size=1MiB --name";
