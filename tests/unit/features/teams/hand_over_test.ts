@@ -68,10 +68,11 @@ Deno.test("a VM's owner owns all of its data", async (t) => {
       const kept = { ...fresh("kept"), keep: true, label: "kept" };
       app = await former.does("POST /vms", defined("app", cd, fresh("data"), fresh("junk"), kept));
       await run("qemu-io", "-c", "write -P 7 0 1M", host.root.at("ds/app.qcow2"));
-      await former.does(`PUT /vms/${app}`, {
-        ...defined("app", cd, fresh("data"), kept),
-        deletestorage: true,
-      });
+      await former.does(
+        `PUT /vms/${app}`,
+        { ...defined("app", cd, fresh("data"), kept), deletestorage: true },
+        { prefer: "accept-losses" },
+      );
       await former.does(`PUT /vms/${app}`, defined("app", cd), { prefer: "accept-losses" });
       backup = (await former.does(`POST /vms/${app}/backups`)).name;
       const preview = await virtx("vm hand-over app --team new --yes");
