@@ -2,7 +2,7 @@
 import type { VmItem } from "../../client/vms.ts";
 import { hostStateWord, runstateWord } from "../../client/words.ts";
 import { HostState, Runstate } from "../../model/enums.ts";
-import { isTag } from "../../model/vm.ts";
+import { isTag, tagsIn } from "../../model/vm.ts";
 import { age, amount, instantOrNull } from "../output/human.ts";
 import type { View } from "../output/printer.ts";
 import type { Column } from "../output/table.ts";
@@ -117,5 +117,5 @@ function mainAddress(addresses: readonly string[] = []): string {
 /** The tags, without virtxd's own settings. */
 function customText({ custom, customs }: VmItem): string {
   const tags = customs?.filter(isTag) ?? (custom ? [custom] : []);
-  return tags.map(({ name, value }) => `${name}=${value}`).join(",") || "-";
+  return tagsIn(tags).join(",") || "-";
 }

@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { tagsIn } from "../../../model/vm.ts";
 import { networkOf } from "../../../model/network.ts";
 import { listed } from "../../../std/listed.ts";
 import type { Planned, Refuse, Site } from "../../../cli/apply/kind.ts";
@@ -55,7 +56,7 @@ async function checkUnused(
     const def = own?.vm?.def;
     const tags = user.tags.filter((tag) =>
       !kept.has(tag) &&
-      (!own || def?.nets.some(networkOf) && def.custom.some(({ name, value }) => `${name}=${value}` === tag))
+      (!own || def?.nets.some(networkOf) && tagsIn(def.custom).includes(tag))
     );
     if (own && (user.named || user.tags.some((tag) => !kept.has(tag)))) step.after.push(own);
     if (!own && user.named) naming.push(user.name);
