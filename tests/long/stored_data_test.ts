@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The stored data of older releases still opens. If not, fix the product, never the recordings. */
 import assert from "node:assert/strict";
+import { until } from "../../scripts/lab/until.ts";
 import { CliHost } from "../lab/support/cli_host.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { opensStoredData, requireListings } from "../lab/support/stored_data.ts";
@@ -8,7 +9,6 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { recordedReleases, recording, RECORDINGS } from "../support/releases/recordings.ts";
 import { clockAfter, shellWith, type StoredState, unpack } from "../support/releases/stored_state.ts";
 
-const SOCKET = "/run/virtxd/virtxd.sock";
 const [FIRST_RELEASE = "", ...LATER_RELEASES] = recordedReleases();
 
 // That release has no numbered format, certificates or leases. Its state.json says how it was made.
@@ -36,7 +36,11 @@ Deno.test(`what ${FIRST_RELEASE} has stored opens whole`, async (t) => {
 
   await t.step("a VM that libvirt has lost returns from the registry", async () => {
     await must("virtx vm register $(cat unregistered.uuid) --host virt1 --yes && has unregistered 0 3");
-    await desk.shows(`curl -sS --unix-socket ${SOCKET} localhost/readyz`, /"ready":true,"degraded":\[\]/);
+    const readiness = await until("no VM to be missing", async () => {
+      const answer = await (await cluster.daemon(1).fetch("/readyz")).json();
+      return answer.degraded.length === 0 ? answer : undefined;
+    }, 30_000);
+    assert.deepEqual(readiness, { ready: true, degraded: [] });
   });
 
   await t.step("a VM starts with its UEFI variables", async () => {
