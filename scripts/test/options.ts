@@ -69,7 +69,9 @@ export function parseOptions(args: readonly string[]): Options {
     throw new Error(`${tier} cannot be combined with paths or stacks`);
   }
   if (tier === "release") {
-    return { ...common, tier, selections: [{ paths: RELEASE_TESTS }, ...onStacks(STACKS, [])] };
+    // The modular stack has the QEMU of Debian 13, so it shows nothing new about a guest's data.
+    const stacks = STACKS.filter(({ isModular }) => !isModular);
+    return { ...common, tier, selections: [{ paths: RELEASE_TESTS }, ...onStacks(stacks, [])] };
   }
   // A shell completes the names of files with their directory.
   const paths = words.filter((word) => word !== "stacks" && word !== tier)

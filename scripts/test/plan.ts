@@ -7,7 +7,7 @@ import { BUILD, checkStep, type Loads, type Part, stepsFor, testParts, typesStep
 import { expectedSeconds } from "./schedule.ts";
 import { type SourceTree, testFiles } from "./source_tree.ts";
 import { durationsOn, onStack, runsOn, surveyStep } from "./stack_tests.ts";
-import { ciTierOf } from "./tiers.ts";
+import { isInTier } from "./tiers.ts";
 
 /** What is known before a run. */
 export interface Facts {
@@ -35,7 +35,7 @@ function partsOf({ paths, stack }: Selection, options: Options, facts: Facts): r
   const { tree, durations, dependencies, changed } = facts;
   const { tier } = options;
   const named = testFiles(paths, tree)
-    .filter((file) => tier === undefined || tier === "release" || ciTierOf(file, durations) === tier);
+    .filter((file) => tier === undefined || isInTier(file, tier, durations));
   const files = options.changed ? testsOfChange(named, changed, dependencies) : named;
   const loads: Loads = (file, module) => dependencies.loads(file, module);
   if (stack === undefined) return testParts(files, durations, loads);

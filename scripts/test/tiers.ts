@@ -38,22 +38,58 @@ export const DEFAULT_LAB_TESTS: readonly string[] = [
 ].map((name) => `tests/lab/${name}_test.ts`);
 
 /** What a release runs on this machine's own system. stack_tests.ts has what it runs on the stacks. */
-export const RELEASE_TESTS: readonly string[] = [
-  "tests/long",
-  "tests/fresh",
-  "tests/stock/upgrade_test.ts",
-  "tests/soak",
-];
+export const RELEASE_TESTS: readonly string[] = ["tests/long", "tests/stock/upgrade_test.ts", "tests/soak"];
+
+/**
+ * The long tests that run with the platforms, when their subject changes. None may be the only one that
+ * guards data, rights, or that a VM runs only once.
+ */
+export const UNGATED_LONG_TESTS: readonly string[] = [
+  // Other systems, firmware and programs
+  "features/opentofu/kinds",
+  "features/opentofu/rebuild",
+  "guest_agent",
+  "host_offer",
+  "host_offer_cluster",
+  "monitoring",
+  "page_install",
+  "page_windows",
+  "single_host",
+  // Sizes
+  "crowd",
+  "memory",
+  "object_maxima",
+  "page_crowd",
+  "scaling",
+  // Help, guides and self-tests
+  "cli_examples",
+  "features/cluster_test/pools",
+  "features/cluster_test/three_hosts",
+  "features/host_facts/page",
+  "page_docs",
+  "page_get_started",
+  "sample_feature",
+  // The buttons of problems. page_risky_remedies_test.ts presses those that can cost data.
+  "features/replication/page_overdue_buttons",
+  "page_cluster_buttons",
+  "page_problem_buttons",
+  "page_rare_buttons",
+].map((name) => `tests/long/${name}_test.ts`);
 
 /** Whether a test gates neither a commit nor a release. */
 export function isPlatformTest(file: string): boolean {
-  return !/^tests\/(unit|lab|modular)\//.test(file) &&
+  if (UNGATED_LONG_TESTS.includes(file)) return true;
+  return !/^tests\/(unit|lab)\//.test(file) &&
     !RELEASE_TESTS.some((path) => file === path || file.startsWith(`${path}/`));
 }
 
 const QUICK_UNIT_CPU_SECONDS = 3;
 
-export function ciTierOf(file: string, durations: Durations): Tier {
+export function isInTier(file: string, tier: Tier, durations: Durations): boolean {
+  return tier === "release" ? !isPlatformTest(file) : ciTierOf(file, durations) === tier;
+}
+
+function ciTierOf(file: string, durations: Durations): Tier {
   const isQuick = file.startsWith("tests/unit/") && durationOf(file, durations).cpu <= QUICK_UNIT_CPU_SECONDS;
   return isQuick || STRUCTURAL_TESTS.includes(file) || DEFAULT_LAB_TESTS.includes(file) ? "default" : "rest";
 }

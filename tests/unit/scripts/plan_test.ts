@@ -86,7 +86,7 @@ Deno.test("a release builds once, includes the stacks, and leaves the machine to
   const { parts, steps } = plan("release");
   const onStacks = (all: typeof parts) => all.filter(({ stack }) => stack !== undefined);
   assert.equal(steps.filter((step) => step === "build").length, 1);
-  assert.deepEqual(onStacks(parts), onStacks(plan("stacks").parts));
+  assert.deepEqual(onStacks(parts), onStacks(plan("--stack backports --stack trixie --stack sid").parts));
   assert.equal(parts.find(({ name }) => name === "tests/soak/soak_test.ts")?.exclusive, "alone");
 });
 
