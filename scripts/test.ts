@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { ROOT } from "./paths.ts";
 import { print, printedProgress } from "./progress.ts";
 import { handBack } from "./root.ts";
-import { describeElapsed } from "./test/budgets.ts";
+import { describeElapsed, hangLimitSeconds } from "./test/budgets.ts";
 import { Dependencies } from "./test/dependencies.ts";
 import { DURATIONS_FILE, readDurations, updateDurations } from "./test/durations.ts";
 import { Interruption } from "./test/interruption.ts";
@@ -77,6 +77,7 @@ async function main(): Promise<number> {
   const outcome = await runPlan(parts, {
     signal: interruption.signal,
     invocation,
+    limitSecondsOf: options.tier !== undefined && unusual === undefined ? hangLimitSeconds : undefined,
     onNote: (note, { stack }) => stack !== undefined && surveys.push(note),
     recorder,
     passRecorder,

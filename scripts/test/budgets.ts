@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** How long each tier may take. A unit test holds the recorded durations against this. */
+import type { Part } from "./parts.ts";
 import { minutes } from "./plan.ts";
 import type { Tier } from "./tiers.ts";
 
@@ -16,4 +17,12 @@ const BUDGETS: Readonly<Record<Tier, string>> = {
 export function describeElapsed(tier: Tier | undefined, seconds: number): string {
   const budget = tier === undefined ? "" : ` The budget on ${BUDGET_CORES} cores is ${BUDGETS[tier]}.`;
   return `The run took ${minutes(seconds)}.${budget}`;
+}
+
+/**
+ * The time after which a part of a tier counts as hung. Without a limit, one hung test takes the whole budget
+ * and reports nothing. A step has none, since it may download.
+ */
+export function hangLimitSeconds({ command, duration }: Part): number | undefined {
+  return command ? undefined : 300 + 5 * duration.wall;
 }

@@ -4,6 +4,8 @@ import { ownCgroup, stalledMs } from "../cpu_pressure.ts";
 import { asRoot } from "../root.ts";
 import type { Usage } from "./durations.ts";
 
+const LISTED_PROCESSES = 10;
+
 /**
  * A cgroup (v2) that measures a part, for its durations and its deadlines. The usage that a parent gets of
  * its child would lack the processes of labs, which the init of their namespace reaps.
@@ -34,6 +36,17 @@ export class Cgroup implements AsyncDisposable {
     const cpu = Number(/^usage_usec (\d+)/m.exec(stat)?.[1] ?? 0) / 1e6;
     const stalled = stalledMs(this.#path) / 1_000;
     return { wall: Math.max(elapsedSeconds - stalled, cpu / navigator.hardwareConcurrency), cpu };
+  }
+
+  /** A table of its first processes, with what each waits for. */
+  async processes(): Promise<string> {
+    const pids = (await Deno.readTextFile(`${this.#path}/cgroup.procs`)).trim().split("\n");
+    const columns = "pid,stat,time,wchan:24,args:100";
+    return (await run(["ps", "-o", columns, "-p", pids.slice(0, LISTED_PROCESSES).join()])).stdout;
+  }
+
+  async kill(): Promise<void> {
+    await run(await asRoot(["sh", "-c", 'echo 1 >"$0/cgroup.kill"', this.#path]));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

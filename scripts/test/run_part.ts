@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { pathToFileURL } from "node:url";
 import { inBackground } from "../../lib/std/background.ts";
+import { settlesWithin } from "../../lib/std/timeout.ts";
 import { ROOT } from "../paths.ts";
 import { asRoot, passOn } from "../root.ts";
 import { Cgroup } from "./cgroup.ts";
@@ -14,7 +15,12 @@ export interface RunOptions {
   readonly isPrinted: boolean;
   /** Sends the part SIGTERM, at which labs and stacks end all that they have started. */
   readonly signal?: AbortSignal | undefined;
+  /** After this time the part counts as hung, and is ended. */
+  readonly limitSeconds?: number | undefined;
 }
+
+/** The time that a hung part gets for ending its labs, before it is killed. */
+const GRACE_MS = 20_000;
 
 /** How the process of a part ended. */
 export interface PartRun {
@@ -77,11 +83,29 @@ async function runCommand(argv: readonly string[], options: RunOptions): Promise
   const terminate = (): void => inBackground(passOn("TERM", child.pid));
   if (options.signal?.aborted) terminate();
   options.signal?.addEventListener("abort", terminate);
-  const [out, err, { success }] = await Promise.all([
+  const ended = Promise.all([
     heard(child.stdout, options.isPrinted ? Deno.stdout : undefined),
     heard(child.stderr, options.isPrinted ? Deno.stderr : undefined),
     child.status.finally(() => options.signal?.removeEventListener("abort", terminate)),
   ]);
+  const hang = await endIfHung(child.pid, cgroup, ended, options.limitSeconds);
+  const [out, err, { success }] = await ended;
   const wall = (performance.now() - began) / 1000;
-  return { success, output: out + err, usage: await cgroup?.usage(wall) ?? { wall } };
+  const usage = await cgroup?.usage(wall) ?? { wall };
+  return { success: success && hang === undefined, output: out + err + (hang ?? ""), usage };
+}
+
+/** @returns the report of a hang, with the processes that were left */
+async function endIfHung(
+  pid: number,
+  cgroup: Cgroup | undefined,
+  ended: Promise<unknown>,
+  limitSeconds: number | undefined,
+): Promise<string | undefined> {
+  if (limitSeconds === undefined || await settlesWithin(limitSeconds * 1000, ended)) return undefined;
+  const processes = await cgroup?.processes() ?? "";
+  await passOn("TERM", pid);
+  // A child that has outlived the part can keep its output open.
+  if (!await settlesWithin(GRACE_MS, ended)) await (cgroup?.kill() ?? passOn("KILL", pid));
+  return `\n${processes}\nerror: Waited ${Math.round(limitSeconds)} s in vain for the part to end\n`;
 }

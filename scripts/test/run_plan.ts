@@ -23,6 +23,8 @@ export interface RunContext {
   readonly onNote?: (note: string, part: Part) => void;
   /** Ends the parts that run, and starts no others. */
   readonly signal?: AbortSignal;
+  /** Gives the time after which a part counts as hung, if there is one. */
+  readonly limitSecondsOf?: ((part: Part) => number | undefined) | undefined;
 }
 
 /**
@@ -41,7 +43,7 @@ export async function runPlan(parts: readonly Part[], context: RunContext): Prom
   const attempt = async (part: Part): Promise<Outcome> => {
     const started = performance.now();
     const isPrinted = isSerial && !part.command;
-    const run = await runPart(part, { isPrinted, signal });
+    const run = await runPart(part, { isPrinted, signal, limitSeconds: context.limitSecondsOf?.(part) });
     if (signal?.aborted) return NOTHING_RUN;
     const outcome = outcomeOf(part, run, context.invocation);
     outcomes.set(part, outcome);

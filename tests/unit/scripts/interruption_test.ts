@@ -4,6 +4,8 @@ import { delay } from "../../../lib/std/delay.ts";
 import { exists } from "../../../scripts/files.ts";
 import { until } from "../../../scripts/lab/until.ts";
 import { ROOT } from "../../../scripts/paths.ts";
+import { runPart } from "../../../scripts/test/run_part.ts";
+import { onlyWaited } from "../../../scripts/test/transcript.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
 /** A runner with two steps, of which the first waits for a command as scripts/stack.ts does. */
@@ -44,3 +46,12 @@ for (const signal of ["SIGTERM", "SIGINT"] as const) {
     assert.equal(await exists(dir.at("next")), false);
   });
 }
+
+Deno.test("a part that hangs is ended, and fails as a time-out", async () => {
+  const command = ["eval", "setInterval(() => {}, 1_000)"];
+  const part = { name: "hung", command, files: [], duration: { wall: 1, cpu: 1 }, needs: [], isLab: false };
+  const { success, output } = await runPart(part, { isPrinted: false, limitSeconds: 1 });
+  assert.equal(success, false);
+  assert.match(output, /Waited 1 s in vain for the part to end/);
+  assert.ok(onlyWaited(output));
+});
