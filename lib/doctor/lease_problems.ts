@@ -58,6 +58,12 @@ async function daemonProblems(): Promise<readonly Problem[]> {
       todo: "systemctl start wdmd; if it ends again, journalctl -u wdmd -n 20 shows why",
     });
   }
+  if (await runsWith("max_worker_threads=[0-9]")) {
+    problems.push({
+      what: "sanlock has so few workers that at most 8 leased guests outlast an outage of /vms",
+      todo: `${SET_UP}; then move the VMs away, and reboot`,
+    });
+  }
   if (await hasAny([LOCKSPACE_PATH]) && !await canOpenLockspace()) {
     problems.push({
       what: `sanlock cannot use ${LOCKSPACE_PATH}`,

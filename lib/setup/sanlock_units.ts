@@ -7,13 +7,16 @@ import { UNIT_MARK } from "./service_unit.ts";
 export const SANLOCK_DROP_IN = "/etc/systemd/system/sanlock.service.d/virtxd.conf";
 export const WDMD_DROP_IN = "/etc/systemd/system/wdmd.service.d/virtxd.conf";
 
+/** sanlock starts them as they are needed. Its 1,024 connections leave no room for more. */
+export const SANLOCK_WORKERS = 512;
+
 /**
  * The options of sanlock. It runs as root, because the group sanlock has another id on each host, so that one
  * host could not open the leases that another has made. With a fixed name a host gets its place in the
- * lockspace back at once after a power failure.
+ * lockspace back at once after a power failure. Each guest that is held during an outage occupies a worker.
  */
 export function sanlockOptions(hostUuid: string, hasWatchdog: boolean): string {
-  return `-U root -e ${hostUuid} -w ${hasWatchdog ? 1 : 0}`;
+  return `-U root -t ${SANLOCK_WORKERS} -e ${hostUuid} -w ${hasWatchdog ? 1 : 0}`;
 }
 
 /**

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { readIfAny } from "../../lib/posix/read_if_any.ts";
+import { SANLOCK_WORKERS } from "../../lib/setup/sanlock_units.ts";
 import { must } from "../command.ts";
 import { type ServiceHost, startDaemon } from "./services.ts";
 import { SANLOCK_STUBS } from "./shared_storage.ts";
@@ -53,7 +54,8 @@ async function installOther(host: ServiceHost, directory: string): Promise<void>
  * lockspace back at once after a power failure.
  */
 export async function configureSanlock(host: ServiceHost, lab: LabRecord): Promise<void> {
-  const settings = `our_host_name = ${host.record.uuid}\nuse_watchdog = ${lab.watchdog ? 1 : 0}\n`;
+  const settings = `our_host_name = ${host.record.uuid}\nuse_watchdog = ${lab.watchdog ? 1 : 0}\n` +
+    `max_worker_threads = ${SANLOCK_WORKERS}\n`;
   const path = `${host.disk}/etc/sanlock/sanlock.conf`;
   const present = await readIfAny(path) ?? ""; // a test may have added settings
   await Deno.mkdir(`${host.disk}/etc/sanlock`, { recursive: true });
