@@ -4,7 +4,7 @@ import type { Health } from "../diagnostics/health.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
 import { msg } from "../model/message.ts";
-import { failingAfterS, type LeaseMode, type LeaseTiming } from "../model/lease.ts";
+import { failingAfterS, type LeaseMode, type LeaseTiming, missedAfterMs } from "../model/lease.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { inBackground } from "../std/background.ts";
@@ -15,7 +15,6 @@ import type { LeaseEngine } from "./engine.ts";
 import type { HostIds } from "./host_ids.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, type HostSetup } from "./host_setup.ts";
 import type { LockDirectory } from "./lock_directory.ts";
-import { missedAfterMs } from "./renewals.ts";
 
 /** How often to look whether this host is still in the lockspace, and to try again if it is not. */
 const LOOK_MS = 5_000;

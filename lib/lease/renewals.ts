@@ -1,10 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import type { HostLease } from "../model/lease.ts";
-
-/** After how many milliseconds a host has missed a renewal. sanlock renews every 2 × io_timeout. */
-export function missedAfterMs({ ioTimeoutS }: Pick<HostLease, "ioTimeoutS">): number {
-  return 1_000 * (2 * ioTimeoutS + Math.max(ioTimeoutS, 3));
-}
+import { type HostLease, missedAfterMs } from "../model/lease.ts";
 
 /** Whether a host has neither renewed its lease nor joined again between two looks. */
 export function isUnchanged(before: HostLease, now: HostLease | undefined): boolean {

@@ -10,6 +10,9 @@ export const HOST_ID_MAX = 2000;
 /** How many leases libvirt can give one guest: SANLK_MAX_RESOURCES. */
 export const GUEST_LEASES_MAX = 8;
 
+/** The UDP port on which hosts promise each other to wait during an outage of the storage. */
+export const HOLD_PORT = 8443;
+
 /** The custom field by which a VM does without leases: `no`. */
 export const LEASE_FIELD = "virtx.lease";
 
@@ -53,6 +56,11 @@ export const TIMING_FILE = "timing.json";
 export function timeIn(text: string, name: keyof LeaseTiming): number | undefined {
   const digits = new RegExp(`"${name}"\\s*:\\s*([1-9]\\d{0,2})\\s*[,}]`).exec(text)?.[1];
   return digits === undefined ? undefined : Number(digits);
+}
+
+/** After how many milliseconds a host has missed a renewal. sanlock renews every 2 × io_timeout. */
+export function missedAfterMs({ ioTimeoutS }: Pick<HostLease, "ioTimeoutS">): number {
+  return 1_000 * (2 * ioTimeoutS + Math.max(ioTimeoutS, 3));
 }
 
 /** How many seconds after its last renewal a host counts as failing (sanlock's timeouts.h). */

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { HostIds } from "../lease/host_ids.ts";
 import { Sanlock } from "../lease/sanlock.ts";
-import { HOST_ID_MAX, type HostLease } from "../model/lease.ts";
-import { isUnchanged, missedAfterMs } from "../lease/renewals.ts";
+import { HOST_ID_MAX, type HostLease, missedAfterMs } from "../model/lease.ts";
+import { isUnchanged } from "../lease/renewals.ts";
 import { VirtxError } from "../model/error.ts";
 import type { Tree } from "../posix/tree.ts";
 import { LOCKSPACE_PATH } from "../setup/sanlock_daemon.ts";

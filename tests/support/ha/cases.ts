@@ -42,6 +42,8 @@ const ONE_EACH = { vms: "[{name: a, host: virt1}, {name: b, host: virt2}, {name:
 const PAIR = { ...TWO, vms: "[{name: a, host: virt1}, {name: b, host: virt2}]" };
 const UNLEASED = { vms: "[{name: db1, host: virt1, leased: false}]" };
 const CUT = "10 power-cut virt1";
+const DEFAULT_TIMES = { io_timeout: "10", watchdog_fire_timeout: "60" };
+const OUTAGE = "10 storage-cut all, for: 5m";
 const ISOLATED = "5 network-cut virt1", EVICT = "20 evict virt1";
 
 /** The cases of the documentation, and one for each rule of the decision core. */
@@ -112,7 +114,67 @@ export const CASES: readonly Case[] = [
   named("QEMU killed", "virt1", ["10 guest-crash db1"]),
   named("a clock jumps", "virt1", ["10 network-cut virt1", "20 clock-jump virt2, by: 10m"]),
   named("storage of all away for 10 s", "virt1 virt2 virt3", ["10 storage-cut all, for: 10s"], ONE_EACH),
-  named("storage of all away for 5 min", "virt1 virt2 virt3", ["10 storage-cut all, for: 5m"], ONE_EACH),
+  named("storage of all away for 5 min", "virt1 virt2 virt3", [OUTAGE], ONE_EACH),
+  named("storage of all away for 10 min with the default times", "virt1 virt2", [
+    "10 storage-cut all, for: 10m",
+  ], {
+    ...PAIR,
+    ...DEFAULT_TIMES,
+  }),
+  named(
+    "the storage returns just after a hold has begun",
+    "virt1 virt2",
+    ["10 storage-cut all, for: 12s"],
+    PAIR,
+  ),
+  named("the storage returns for one host later", "virt1", [OUTAGE, "10 storage-cut virt1, for: 5m30s"], TWO),
+  named("the storage never returns for one host", "virt2", [OUTAGE, "10 storage-cut virt1"], {
+    ...TWO,
+    ...DEFAULT_TIMES,
+  }),
+  named("a host that holds no guests says so", "virt2", [
+    "10 power-cut all, for: 5s",
+    "11 libvirtd-killed virt1",
+  ], { ...TWO, ...DEFAULT_TIMES }),
+  named("two of three hosts lose the storage", "virt3", ["10 storage-cut [virt1, virt2]"]),
+  named("a host dies during a hold", "virt1 virt2 virt3", [OUTAGE, "100 power-cut virt2, for: 1m"], ONE_EACH),
+  named("a host dies during a hold, and its fence device says so", "virt3", [OUTAGE, "305 power-cut virt1"], {
+    fence_devices: "true",
+  }),
+  named("a host reboots during a hold, and finds the storage", "virt2", [
+    "10 storage-cut virt1",
+    "10 storage-cut virt2, for: 90s",
+    "100 power-cut virt2, for: 1s",
+  ], { ...TWO, boot: "5s" }),
+  named("the network fails during a hold", "virt1 virt2", [OUTAGE, "100 network-cut virt1, for: 1m"], PAIR),
+  named(
+    "the network fails briefly during a hold",
+    "virt1 virt2",
+    [OUTAGE, "100 network-cut virt1, for: 5s"],
+    PAIR,
+  ),
+  named("promises are late during a hold", "virt1", [
+    OUTAGE,
+    "50 promises-late virt2, by: 8s, for: 1m",
+    "50 guests-stuck virt1, for: 3m",
+    "100 network-cut virt1, for: 1m",
+  ], TWO),
+  named("virtxd is down during a hold", "virt1 virt2", [OUTAGE, "5 virtxd-killed all, for: 6m"], PAIR),
+  named("the hold service is killed during a hold", "virt1 virt2", [OUTAGE, "100 hold-killed virt1"], PAIR),
+  named("the hold service hangs during a hold", "virt1", [OUTAGE, "100 hold-hung virt1, for: 2m"], TWO),
+  named("a held guest does not exit", "virt2", [
+    OUTAGE,
+    "10 storage-cut virt1",
+    "10 guests-stuck virt1, for: 20m",
+  ], TWO),
+  named("a held guest is paused", "virt1", [OUTAGE, "100 vm-pause db1"], TWO),
+  named("a host dies soon after another has joined", "virt2", [
+    "5 power-cut virt2, for: 5s",
+    "20 power-cut virt1",
+  ], {
+    ...TWO,
+    boot: "20s",
+  }),
   named("power cut of the site; one host is late, one stays off", "virt1 virt2 virt1", [
     `${CUT}, for: 1m`,
     "10 power-cut virt2, for: 2m20s",

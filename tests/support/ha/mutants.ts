@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import type { step } from "../../../lib/features/ha/model/decide/step.ts";
+import type { HoldRules } from "../../../lib/features/ha/model/simulate/hold.ts";
 
 /** A rule of the decision core, broken by replacing a text in one of its files. */
 export type Mutant = readonly [fault: string, file: string, text: string, replacement: string];
@@ -43,6 +44,20 @@ export const MUTANTS: readonly Mutant[] = [
     "turn",
     `kind: "record", vm, generation,`,
     `kind: "record", vm, generation: generation + 1,`,
+  ],
+  ["a quiet host claims", "claims", "waitWhileQuiet(turn, vm) ??", ""],
+  [
+    "a quiet host ignores a testimony",
+    "hosts",
+    `if (proof === "fence" || proof === "administrator") return false;`,
+    "",
+  ],
+  ["a quiet host waits for itself", "hosts", "incarnation.host !== this.#o.self && ", ""],
+  [
+    "a quiet host takes no host's word",
+    "hosts",
+    " && !this.#byUuid.get(incarnation.host)?.holdsNoGuests",
+    "",
   ],
   ["a freeze is ignored", "turn", "waitUntil(turn, frozenUntil,", "waitUntil(turn, -Infinity,"],
   ["VMs that should be off are started", "vms", `  if (record.desired === "stopped") {`, "if (false) {"],
@@ -155,21 +170,66 @@ export const MUTANTS: readonly Mutant[] = [
   ["all VMs start at once", "step", "free-- <= 0", "false"],
 ];
 
+/** The same for the rules of holds. */
+export const HOLD_MUTANTS: readonly Mutant[] = [
+  ["no watchdog guards a hold", "guest_hold", `[...actions, { kind: "arm", expiresAtS }]`, "actions"],
+  ["a hold needs no promise", "guest_hold", "Math.min(nowS, ...peers.map(askedAtS))", "nowS"],
+  ["one promise is enough", "guest_hold", "Math.min(nowS, ...peers", "Math.max(...peers"],
+  ["a promise counts from the answer", "guest_hold", "Math.max(askedAtS, ", "Math.max(askedAtS + 8, "],
+  [
+    "a hold lasts as long as a promise",
+    "guest_hold",
+    ")) + failingAfterS(this.#timing)",
+    ")) + failingAfterS(this.#timing) + this.#timing.fireTimeoutS",
+  ],
+  [
+    "guests are released before the watchdog is armed",
+    "guest_hold",
+    "(this.#expiresAtS ?? -Infinity) < nowS + this.#timing.ioTimeoutS",
+    "false",
+  ],
+  [
+    "the watchdog is disarmed before the exit",
+    "guest_hold",
+    `state === "exited" || (!isKilled`,
+    `isKilled || state === "exited" || (!isKilled`,
+  ],
+  ["an expired hold kills nothing", "guest_hold", "isKilled || isExpired || ", "isKilled || "],
+  ["a held guest never gets its leases back", "guest_hold", "return canAcquire ?", "return false ?"],
+  ["a holding host does not join", "guest_hold", "if (sight.isOutside)", "if (false)"],
+  ["a promise is shorter", "promises", "+ deadAfterS(timing)", "+ deadAfterS(timing) - 8"],
+  ["a host is not quiet after a join", "promises", "Math.max(joinedAtS, promisedAtS)", "promisedAtS"],
+  ["a promise does not make its giver quiet", "promises", "Math.max(joinedAtS, promisedAtS)", "joinedAtS"],
+  ["a host that has the storage promises", "promises", "nowS - troubledAtS < promisesForS(timing)", "true"],
+  ["a host stops promising when it has the storage again", "promises", "18 * ioTimeoutS", "1"],
+];
+
 const CORE = new URL("../../../lib/features/ha/model/decide/", import.meta.url);
+const HOLD = new URL("../../../lib/model/hold/", import.meta.url);
 
 /** Loads a copy of the core with the fault. It fails if the core no longer has the text exactly once. */
-export async function mutated(
+export async function mutated(mutant: Mutant, directory: string): Promise<typeof step> {
+  return (await import(`file://${await copyWith(mutant, CORE, directory)}/step.ts`)).step;
+}
+
+export async function mutatedHold(mutant: Mutant, directory: string): Promise<HoldRules> {
+  const copy = await copyWith(mutant, HOLD, directory);
+  return { ...await import(`file://${copy}/guest_hold.ts`), ...await import(`file://${copy}/promises.ts`) };
+}
+
+async function copyWith(
   [fault, file, text, replacement]: Mutant,
+  from: URL,
   directory: string,
-): Promise<typeof step> {
+): Promise<string> {
   const copy = await Deno.makeTempDir({ dir: directory });
-  for await (const { name } of Deno.readDir(CORE)) {
+  for await (const { name } of Deno.readDir(from)) {
     if (!name.endsWith(".ts")) continue;
-    const parts = (await Deno.readTextFile(new URL(name, CORE))).split(text);
+    const parts = (await Deno.readTextFile(new URL(name, from))).split(text);
     const isTarget = name === `${file}.ts`;
     if (isTarget) assert.equal(parts.length, 2, `${fault}: ${name} must have ${JSON.stringify(text)} once`);
-    const source = parts.join(isTarget ? replacement : text).replaceAll('from "../', `from "${CORE.href}../`);
+    const source = parts.join(isTarget ? replacement : text).replaceAll('from "../', `from "${from.href}../`);
     await Deno.writeTextFile(`${copy}/${name}`, source);
   }
-  return (await import(`file://${copy}/step.ts`)).step;
+  return copy;
 }

@@ -16,9 +16,11 @@ import { NO_RULES } from "../../../lib/model/placement_rules.ts";
 import { seededRandom } from "../virtual_time.ts";
 
 const TIMINGS = [[2, 10], [2, 10], [2, 30], [3, 30], [2, 60], [10, 60]] as const;
+/** These only matter during an outage of all hosts. */
+const OF_HOLDS: readonly string[] = ["hold-hung", "hold-killed", "promises-late", "guests-stuck"];
 /** Those that cost hosts their guests come more often. */
 const KINDS = [
-  ...Object.keys(HOST_EVENTS),
+  ...Object.keys(HOST_EVENTS).filter((kind) => !OF_HOLDS.includes(kind)),
   ...Object.keys(VM_EVENTS),
   "ha-freeze",
   ...Array(5).fill("power-cut"),
@@ -90,6 +92,30 @@ export function randomScenario(seed: number): Scenario {
   const settings = { ...DEFAULT_HA_SETTINGS, parallelStarts: between(1, 3) };
   const bootS = oneOf([5, 30, 90]);
   return { timing, settings, hasWatchdog: true, hasFenceDevices: random() < 0.2, bootS, hosts, vms, events };
+}
+
+/** A random scenario inside an outage of all hosts, which get the storage back at different times. */
+export function randomOutage(seed: number): Scenario {
+  const scenario = randomScenario(seed);
+  const random = seededRandom(seed + 1e6);
+  const between = (min: number, max: number) => min + Math.floor(random() * (max - min + 1));
+  const hosts = scenario.hosts.map((host) => ({ ...host, isOld: host.isOld && random() < 0.5 }));
+  const deadS = deadAfterS(scenario.timing);
+  const lengthS = between(6 * scenario.timing.ioTimeoutS, 3 * deadS);
+  const cuts = hosts.map(({ name }): ScenarioEvent => {
+    const forS = random() < 0.1 ? undefined : lengthS + (random() < 0.5 ? 0 : between(0, 2 * deadS));
+    return { kind: "storage-cut", atS: between(5, 8), forS, hosts: [name] };
+  });
+  const faults = OF_HOLDS.filter(() => random() < 0.25).map((kind) => ({
+    kind: kind as EventKind,
+    atS: between(5, lengthS + deadS),
+    forS: kind === "hold-killed" ? undefined : between(1, 3 * deadS),
+    byS: kind === "promises-late" ? between(1, deadS) : undefined,
+    hosts: [`virt${between(1, hosts.length)}`],
+  }));
+  const others = scenario.events.slice(0, between(0, 3))
+    .map((event) => ({ ...event, atS: between(5, lengthS + deadS) }));
+  return { ...scenario, hosts, events: [...cuts, ...faults, ...others] };
 }
 
 /** The first invariant that an outcome breaks, although it was promised. */

@@ -30,7 +30,8 @@ events:                    # without "for" a fault never ends
   - {at: 2m, what: power-cut, host: virt2, for: 3m}
   - {at: 8m, what: guest-crash, vm: web2}
 
-# With "host", which is a name, a list or all. storage-slow and clock-jump need "by: 20s". The host ...
+# With "host", which is a name, a list or all. storage-slow, promises-late and clock-jump need "by: 20s".
+# The host ...
 ${commented(HOST_EVENTS)}
 # With "vm". A migration needs the "host" to which it goes. The VM ...
 ${commented(VM_EVENTS)}

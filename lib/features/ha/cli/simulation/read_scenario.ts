@@ -157,7 +157,7 @@ function eventIn(
   const isOfHosts = kind in HOST_EVENTS, isMigration = kind.endsWith("migrate");
   const host = take("host", isOfHosts || isMigration, isOfHosts || isMigration || kind.startsWith("virsh"));
   const named = isOfHosts ? oneOrMany(host) : [host];
-  const by = take("by", kind === "storage-slow" || kind === "clock-jump");
+  const by = take("by", kind === "storage-slow" || kind === "promises-late" || kind === "clock-jump");
   return {
     kind,
     atS: secondsIn(take("at", true), 0, TIME_MAX_S) ?? 0,

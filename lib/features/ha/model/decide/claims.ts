@@ -61,7 +61,8 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
   const homeWait = isBack
     ? { proof: "rejoined", why, from: since(turn, vm, "home") } as const
     : { proof, why, from: orphanedAt + waitMs };
-  const wait = waitForThaw(turn) ?? waitUntil(turn, orphanedAt + waitMs, `${why}; it backs off`, expected) ??
+  const wait = waitForThaw(turn) ?? waitWhileQuiet(turn, vm) ??
+    waitUntil(turn, orphanedAt + waitMs, `${why}; it backs off`, expected) ??
     (home !== me.host ? waitForHome(turn, vm, homeWait) : undefined);
   if (wait !== undefined) return wait;
 
@@ -74,6 +75,14 @@ export function claim(turn: Turn, placer: Placer, vm: VmView, { proof }: Orphan)
   }
   placer.reserve(vm.uuid, me.host);
   return rewrite(vm, "claimed", movedTo(record, me, "claimed"), { state: "starting", why, proof });
+}
+
+/** A lease that is dead or free proves nothing while its guest may be held. */
+function waitWhileQuiet(turn: Turn, { record }: VmView): Decision | undefined {
+  const { hosts, observation: { quietUntil = -Infinity } } = turn;
+  if (!hosts.mayHoldGuests(record)) return undefined;
+  const why = `host ${hosts.name(record.host)} may have kept it running through an outage of the storage`;
+  return waitUntil(turn, quietUntil, why, "other hosts may claim it");
 }
 
 /** The wait for the host that had the VM, if that may still take it itself. */

@@ -74,6 +74,13 @@ export class Hosts {
     return this.proofAgainst({ host, hostGeneration: this.#byUuid.get(host)?.lease?.generation ?? 0 });
   }
 
+  /** Whether guests of an incarnation may execute without their leases, on this host's promise. */
+  mayHoldGuests(incarnation: Incarnation): boolean {
+    const proof = this.proofAgainst(incarnation);
+    if (proof === "fence" || proof === "administrator") return false;
+    return incarnation.host !== this.#o.self && !this.#byUuid.get(incarnation.host)?.holdsNoGuests;
+  }
+
   /** Whether a host renews its lease. */
   isLive(host: string): boolean {
     return this.#byUuid.get(host)?.lease?.state === "live" && this.proofOf(host) === undefined;

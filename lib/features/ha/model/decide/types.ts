@@ -61,6 +61,8 @@ export interface HostView {
   /** Only the host itself knows that. */
   readonly isShuttingDown?: boolean | undefined;
   readonly testimony?: Testimony | undefined;
+  /** Whether it has just said that it holds no guests without their leases. It is asked while this is quiet. */
+  readonly holdsNoGuests?: boolean | undefined;
 }
 
 /**
@@ -110,8 +112,8 @@ export interface Placer {
 }
 
 /**
- * What a host knows. The parts must be read in this order: records, holders, guests, hosts, `member`. Then
- * whatever is said of a record's host is at least as new as the record.
+ * What a host knows. The parts must be read in this order: records, holders, guests, hosts, `member`,
+ * `quietUntil`. Then whatever is said of a record's host is at least as new as the record.
  */
 export interface Observation {
   /** The UUID of this host. */
@@ -126,6 +128,8 @@ export interface Observation {
   readonly vms: readonly VmView[];
   /** When the freeze of the cluster ends. Undefined if there is none. */
   readonly frozenUntil?: number | undefined;
+  /** Until when this host has promised to take nothing from others. Undefined if that is over. */
+  readonly quietUntil?: number | undefined;
   readonly timing: LeaseTiming;
   readonly settings: HaSettings;
   /** Makes a placer that knows the guests that run. It is called at most once, and only if a VM is down. */

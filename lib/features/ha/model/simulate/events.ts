@@ -99,6 +99,7 @@ export class Events {
     else if (kind === "shutting-down") this.#shutGuestsDown(host);
     else if (kind === "clock-jump") host.jumpS += byS;
     else if (kind === "sanlock-killed") host.isSanlockDead = host.sanlock.place !== "outside";
+    else if (kind === "hold-killed") host.hold.restart();
     else if (kind === "confirm-dead") this.#confirmDead(host);
     else if (kind === "evict") this.#evict(host);
     world.refresh(host);
@@ -167,6 +168,8 @@ export class Events {
       if (guest === undefined || vm.transfer !== undefined) return false;
       const isPossible = kind === "virsh-resume" ? guest === "paused" : !ACTIVE.includes(guest);
       if (!isPossible || vm.hostsWith(["unleased"]).length > 0) return false;
+      // virsh obeys no promise.
+      if (world.hosts.some(({ hold }) => hold.versions.has(vm))) return false;
       // With a paused guest on another host, nobody could tell which of the two is wanted.
       if (vm.hostsWith(["paused"]).some((other) => other !== host) || !world.run(host, vm)) return false;
       vm.intent = vm.record.desired === "stopped" ? "either" : "run";

@@ -98,7 +98,8 @@ export class Fencing {
   }
 
   #isFailing(asker: SimHost, host: SimHost): boolean {
-    return asker.sanlock.stateOf(host.sanlock.sector, asker.clock) === "failing" &&
+    return asker.hold.quietForS <= 0 &&
+      asker.sanlock.stateOf(host.sanlock.sector, asker.clock) === "failing" &&
       this.lockspace.silentS(host) >= 8 * this.world.scenario.timing.ioTimeoutS;
   }
 

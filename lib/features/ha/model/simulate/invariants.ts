@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { promisesForS } from "../../../../model/hold/promises.ts";
 import { deadAfterS } from "../../../../model/lease.ts";
 import type { EventKind } from "./scenario.ts";
 import { ACTIVE, demandOf, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";
@@ -9,7 +10,7 @@ const INVARIANTS = {
   H2: "a VM is only claimed after its host has lost or released it",
   H3: "a VM that should run is restarted in time, and one that should be off stays off",
   H4: "a host without a fault of its own keeps its guests, unless an administrator evicts them",
-  H5: "a guest executes only under its lease",
+  H5: "a guest executes only under its lease, or under the promises of all other hosts",
   H6: "each generation of a record follows from the one before it",
   H7: "everything comes to rest",
   H8: "two hosts never fence each other",
@@ -92,7 +93,8 @@ export class Checker {
     const isReset = this.#world.scenario.hasWatchdog && sanlock.isOverdue(owner.clock);
     const hasStopped = sanlock.place === "outside" ||
       (sanlock.hasExpired(owner.clock) && (owner.hasSanlock || isReset || owner.has("host-suspended")));
-    if ((hasStopped || sanlock.sector.generation > hostGeneration) && guest !== "unleased") return;
+    const isHeld = owner.hold.versions.has(vm) && !owner.has("host-suspended");
+    if ((hasStopped || sanlock.sector.generation > hostGeneration) && guest !== "unleased" && !isHeld) return;
     this.violate("H2", host.name, `has claimed ${vm.name}, although ${name} has not lost it`);
   }
 
@@ -119,6 +121,7 @@ export class Checker {
     const world = this.#world;
     const hasChanged = world.version !== this.#checked;
     this.#checked = world.version;
+    for (const host of world.hosts) if (host.hold.versions.size > 0) this.#checkPromises(host);
     for (const [vm, history] of this.#histories) {
       if (vm.intent === "either") this.#awaitNotice(vm, history);
       if (hasChanged) {
@@ -138,6 +141,16 @@ export class Checker {
     return !isLate && [...this.#histories.values()].some(({ dueSinceS }) => dueSinceS < Infinity);
   }
 
+  /** Any member that is not quiet could take the guests that a host holds. */
+  #checkPromises(host: SimHost): void {
+    const rival = this.#world.hosts.find((other) =>
+      other !== host && other.sanlock.place === "joined" && other.hold.quietForS <= 0
+    );
+    if (host.runs && rival) {
+      this.violate("H5", host.name, `holds guests without the promise of ${rival.name}`);
+    }
+  }
+
   #checkCopies(vm: SimVm): void {
     const copies = vm.hostsWith(EXECUTING).filter(({ runs }) => runs);
     if (copies.length > 1) {
@@ -150,7 +163,7 @@ export class Checker {
     for (const host of copies) {
       const isHolder = vm.holder?.host === host.name &&
         vm.holder.hostGeneration === host.sanlock.sector.generation;
-      if (isHolder || vm.guests.get(host) === "unleased") continue;
+      if (isHolder || host.hold.versions.has(vm) || vm.guests.get(host) === "unleased") continue;
       this.violate("H5", vm.name, `runs on ${host.name} without its lease`);
     }
   }
@@ -199,6 +212,8 @@ export class Checker {
     const { scenario: { timing, settings, events }, hosts, vms } = this.#world;
     const proofS = 1.02 * deadAfterS(timing) + 4 * timing.ioTimeoutS;
     const hasRejoined = hosts.some(({ sanlock }) => sanlock.sector.generation > 1);
+    const hasPromised = hosts.some(({ hold }) => hold.promisedAtS > -Infinity);
+    const quietS = (hasPromised ? promisesForS(timing) : 0) + (hasPromised || hasRejoined ? proofS : 0);
     const hasOrder = vms.some(({ spec }) => spec.policy.order < record.policy.order);
     const startOrderMs = vms.reduce(
       (sum, { spec: { startRule } }) => sum + (startRule ? settings.orderMs + startRule.delayMs : 0),
@@ -210,6 +225,7 @@ export class Checker {
     const troubles = record.crashes + record.lostHosts.length + record.rounds + record.avoid.length;
     const lateS = events.reduce((sum, { byS = 0 }) => sum + Math.abs(byS), 0);
     const queueS = 5 * vms.length / settings.parallelStarts;
-    return proofS + waitsMs / 1000 + Math.min(BACK_OFF_MAX_S, 4 * 2 ** troubles) + lateS + queueS + WORK_S;
+    return Math.max(proofS, quietS) + waitsMs / 1000 + Math.min(BACK_OFF_MAX_S, 4 * 2 ** troubles) + lateS +
+      queueS + WORK_S;
   }
 }

@@ -32,8 +32,10 @@ export class Machines {
         world.tell("fact", host.name, "has booted");
         world.refresh(host);
       }
+      host.hold.tick(this.#checker);
       if (host.hasSanlock) this.#sanlock(host);
-      if (world.scenario.hasWatchdog && host.sanlock.isOverdue(host.clock) && !host.has("host-suspended")) {
+      const isOverdue = host.sanlock.isOverdue(host.clock) || host.hold.isOverdue;
+      if (world.scenario.hasWatchdog && isOverdue && !host.has("host-suspended")) {
         world.tell("fact", host.name, "is reset by its watchdog");
         this.#checker.harms(host, "was reset");
         world.reset(host);
@@ -65,13 +67,16 @@ export class Machines {
     const isQuick = host.delayS < world.scenario.timing.ioTimeoutS;
     if (sanlock.hasExpired(clock)) return this.#endGuests(host);
     if (sanlock.place === "outside") {
-      if (!host.hasVirtxd || !isQuick) return;
+      if (!isQuick || !(host.hold.isHolding ? host.hold.isJoining : host.hasVirtxd)) return;
       sanlock.join(clock);
       this.#renewedAtS.set(host, world.nowS);
     } else if (sanlock.isRenewalDue(clock) && !sanlock.sector.isLeft) {
       const { generation } = sanlock.sector;
       if (isQuick) {
-        if (sanlock.place === "joining") world.tell("fact", host.name, `joins the lockspace`);
+        if (sanlock.place === "joining") {
+          world.tell("fact", host.name, `joins the lockspace`);
+          Object.assign(host.hold, { hasJoined: true, joinedAtS: clock });
+        }
         sanlock.renew(clock, world.sectors);
         this.#renewedAtS.set(host, world.nowS);
         for (const vm of world.vms) world.release(host, vm);
@@ -85,7 +90,7 @@ export class Machines {
     const world = this.#world;
     host.sanlock.place = "outside";
     world.version++;
-    const ended = world.vms.filter(({ guests }) => guests.get(host) === "running");
+    const ended = world.vms.filter((vm) => vm.guests.get(host) === "running" && !host.hold.versions.has(vm));
     const names = ended.map(({ name }) => name).join(", ");
     world.tell("fact", host.name, `has lost its lease${names && `, so sanlock ends ${names}`}`);
     this.#checker.harms(host, "lost its lease");

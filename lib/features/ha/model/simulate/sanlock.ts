@@ -7,7 +7,7 @@ import { deadAfterS, type LeaseHostState, type LeaseTiming } from "../../../../m
  */
 
 /** The watchdog resets a host so long before its lease is dead. The least that was measured is 3.8 s. */
-const WATCHDOG_MARGIN_S = 3;
+export const WATCHDOG_MARGIN_S = 3;
 
 /** The sector of a host in the lockspace. */
 export interface Sector {

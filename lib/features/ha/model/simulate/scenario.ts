@@ -7,7 +7,7 @@ import type { StartRule } from "../../../../model/definition/start_order.ts";
 
 /** A cluster, and what happens to it. Hosts and VMs are known by their names. Times are whole seconds. */
 
-/** What can happen to hosts, with its text in a timeline. All but the last four last for a time. */
+/** What can happen to hosts, with its text in a timeline. All but the last five last for a time. */
 export const HOST_EVENTS = {
   "power-cut": "loses its power",
   "network-cut": "is cut off from the other hosts",
@@ -21,6 +21,9 @@ export const HOST_EVENTS = {
   "libvirtd-killed": "has its libvirtd killed",
   "serf-killed": "has its Serf killed",
   "sanlock-hung": "has its sanlock hang",
+  "hold-hung": "has its service for holds hang",
+  "promises-late": "has its promises arrive late",
+  "guests-stuck": "has held guests that do not exit when they are killed",
   "clock-fast": "has a clock that is 1 % fast",
   "clock-slow": "has a clock that is 1 % slow",
   "starts-fail": "fails to start any guest",
@@ -28,6 +31,7 @@ export const HOST_EVENTS = {
   "shutting-down": "shuts its guests down, and reboots at the end",
   "shutdown": "is shut down cleanly",
   "sanlock-killed": "has its sanlock killed",
+  "hold-killed": "has its service for holds killed",
   "clock-jump": "has the clock of its virtxd jump",
   "confirm-dead": "is called dead by an administrator",
   "evict": "is asked through the storage to give its VMs up",
@@ -57,6 +61,7 @@ export type EventKind = HostEventKind | VmEventKind | "ha-freeze";
 /** The events that are over at once. */
 export const INSTANT_EVENTS: ReadonlySet<EventKind> = new Set([
   "sanlock-killed",
+  "hold-killed",
   "clock-jump",
   "confirm-dead",
   "evict",
@@ -79,7 +84,7 @@ export interface ScenarioEvent {
   /** The hosts to which it happens. For a VM: the target of a migration, or where virsh is used. */
   readonly hosts: readonly string[];
   readonly vm?: string | undefined;
-  /** The delay of slow storage, or the jump of a clock. */
+  /** The delay of slow storage or of promises, or the jump of a clock. */
   readonly byS?: number | undefined;
 }
 

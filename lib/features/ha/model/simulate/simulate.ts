@@ -2,6 +2,7 @@
 import { deadAfterS } from "../../../../model/lease.ts";
 import { step } from "../decide/step.ts";
 import { Events } from "./events.ts";
+import type { HoldRules } from "./hold.ts";
 import { Checker, type Violation } from "./invariants.ts";
 import { Machines } from "./machines.ts";
 import { INSTANT_EVENTS, type Scenario } from "./scenario.ts";
@@ -34,8 +35,11 @@ export interface Outcome {
  * nothing happens any more. The same scenario always has the same outcome.
  * @throws RangeError if the scenario names a host or a VM that it does not have
  */
-export function simulate(scenario: Scenario, core: Partial<CoreOptions> = {}): Outcome {
-  const world = new World(scenario);
+export function simulate(
+  scenario: Scenario,
+  core: Partial<CoreOptions & { readonly holdRules: HoldRules }> = {},
+): Outcome {
+  const world = new World(scenario, core.holdRules);
   const checker = new Checker(world);
   const machines = new Machines(world, checker);
   const options = { step, stepsAlways: false, ...core };

@@ -137,7 +137,8 @@ export class Virtxd {
   /** Listens to Serf, and returns a digest of all that an observation would have. */
   #listen(): number {
     const world = this.#world, me = this.#host, { nowS } = world;
-    let digest = world.version * 2 + Number(me.isMember);
+    const isQuiet = me.hold.quietForS > 0;
+    let digest = world.version * 4 + Number(isQuiet) * 2 + Number(me.isMember);
     const hasWatched = world.canLease(me) && this.#readAtS === nowS - 1;
     this.#readAtS = nowS;
     for (const peer of this.#peers) {
@@ -149,7 +150,9 @@ export class Virtxd {
       const lease = me.sanlock.generationOf(sector) * 5 +
         LEASE_HOST_STATES.indexOf(me.sanlock.stateOf(sector, me.clock));
       const silence = Number(nowS - peer.heardAtS < NOTICE_S) * 2 + Number(nowS - peer.ableAtS < NOTICE_S);
-      digest = (digest * 1009 + lease * 8 + Number(this.#isSilent(peer)) * 4 + silence) % 4_294_967_291;
+      const word = Number(isQuiet && world.holdsNoGuests(host, me));
+      digest = (digest * 1009 + lease * 16 + word * 8 + Number(this.#isSilent(peer)) * 4 + silence) %
+        4_294_967_291;
     }
     return digest;
   }
@@ -161,6 +164,7 @@ export class Virtxd {
 
   #observe({ records }: Reading, now: number): Observation {
     const world = this.#world, me = this.#host, { nowS } = world;
+    const { quietForS } = me.hold;
     const hosts = this.#peers.map((peer): HostView => {
       const { host, heardAtS, ableAtS } = peer;
       const { sector } = host.sanlock;
@@ -180,6 +184,7 @@ export class Virtxd {
         isInMaintenance: host.has("maintenance"),
         isShuttingDown: host === me && host.has("shutting-down"),
         testimony: host.testimony,
+        holdsNoGuests: quietForS > 0 && host !== me && world.holdsNoGuests(host, me),
       };
     });
     const vms = records.map(({ vm, record, generation }): VmView => ({
@@ -187,7 +192,7 @@ export class Virtxd {
       name: vm.name,
       record,
       generation,
-      guest: me.hasLibvirt ? vm.guests.get(me) ?? "off" : "unknown",
+      guest: me.hasLibvirt && !me.hold.versions.has(vm) ? vm.guests.get(me) ?? "off" : "unknown",
       isBusy: this.isBusyWith(vm),
       holder: world.holderFor(me, vm),
       migratingTo: vm.migration?.to.name,
@@ -198,7 +203,9 @@ export class Virtxd {
       ? { generation: me.sanlock.sector.generation, joinedAt: this.#joinedAt }
       : undefined;
     const frozenUntil = nowS < world.frozenUntilS ? now + 1000 * (world.frozenUntilS - nowS) : undefined;
-    return { self: me.name, member, hosts, vms, frozenUntil, timing, settings, placer: () => this.#placer() };
+    const quietUntil = quietForS > 0 ? now + Math.ceil(1000 * quietForS) : undefined;
+    const placer = () => this.#placer();
+    return { self: me.name, member, hosts, vms, frozenUntil, quietUntil, timing, settings, placer };
   }
 
   #placer(): Placer {
@@ -268,7 +275,7 @@ export class Virtxd {
     const world = this.#world, host = this.#host;
     if (vm.record.host !== host.name || ACTIVE.includes(vm.guests.get(host) ?? "off")) return;
     const isBroken = host.has("starts-fail") || vm.has("cannot-start");
-    if (isBroken || !world.run(host, vm)) {
+    if (isBroken || world.mayBeHeld(host, vm) || !world.run(host, vm)) {
       return world.tell("fact", vm.name, `fails to start on ${host.name}`);
     }
     world.tell("fact", vm.name, `runs on ${host.name}`);

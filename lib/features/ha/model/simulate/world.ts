@@ -3,6 +3,7 @@ import { firstRecord, type HaRecord, type Incarnation } from "../../../../model/
 import { Placement } from "../../../../placement/placement.ts";
 import type { PlacementVm } from "../../../../placement/facts.ts";
 import type { Guest, Testimony } from "../decide/types.ts";
+import { HOLD_RULES, type HoldRules, SimHold } from "./hold.ts";
 import { Sanlock, type Sector } from "./sanlock.ts";
 import type { EventKind, Scenario, ScenarioEvent, ScenarioHost, ScenarioVm } from "./scenario.ts";
 
@@ -29,6 +30,7 @@ export class Conditions {
 export class SimHost extends Conditions {
   readonly name: string;
   readonly sanlock: Sanlock;
+  hold: SimHold;
   /** When it will have booted. Infinity while it has no power. */
   upAtS = 0;
   /** Its monotonic clock, in seconds. */
@@ -47,10 +49,11 @@ export class SimHost extends Conditions {
   /** How many seconds the storage takes to answer it. Infinity if it does not. */
   delayS = 0;
 
-  constructor(readonly spec: ScenarioHost, sanlock: Sanlock) {
+  constructor(world: World, readonly spec: ScenarioHost, sanlock: Sanlock) {
     super();
     this.name = spec.name;
     this.sanlock = sanlock;
+    this.hold = new SimHold(world, this, true);
   }
 
   get incarnation(): Incarnation {
@@ -73,6 +76,10 @@ export class SimVm extends Conditions {
   generation = 1;
   /** The owner that its lease names. */
   holder: Incarnation | undefined;
+  /** The last one, also after a release. */
+  lastHolder: SimHost | undefined;
+  /** Grows each time that its lease is taken. */
+  leaseVersion = 1;
   /** What each libvirt has of it. A host without an entry has no definition. */
   readonly guests = new Map<SimHost, Guest>();
   startedAtS = 0;
@@ -115,18 +122,20 @@ export class World {
   readonly sectors: readonly Sector[];
   readonly timeline: Entry[] = [];
 
-  constructor(readonly scenario: Scenario) {
+  constructor(readonly scenario: Scenario, readonly holdRules: HoldRules = HOLD_RULES) {
     const { timing } = scenario;
     // Hosts renew at different moments.
     const lastRenewal = (index: number) => -(index * (timing.ioTimeoutS + 1) % (2 * timing.ioTimeoutS));
-    this.hosts = scenario.hosts.map((spec, at) => new SimHost(spec, new Sanlock(timing, lastRenewal(at))));
+    this.hosts = scenario.hosts.map((spec, at) =>
+      new SimHost(this, spec, new Sanlock(timing, lastRenewal(at)))
+    );
     this.sectors = this.hosts.map(({ sanlock }) => sanlock.sector);
     for (const { sanlock } of this.hosts) sanlock.know(this.sectors);
     this.vms = scenario.vms.map((spec) => {
       const host = this.host(spec.host);
       const vm = new SimVm(spec, firstRecord(host.incarnation, "running", spec.policy));
       vm.guests.set(host, spec.isLeased ? "running" : "unleased");
-      if (spec.isLeased) vm.holder = host.incarnation;
+      if (spec.isLeased) this.lease(host, vm);
       return vm;
     });
   }
@@ -179,15 +188,38 @@ export class World {
 
   setGuest(host: SimHost, vm: SimVm, guest: Guest): void {
     vm.guests.set(host, guest);
+    host.hold.versions.delete(vm);
     this.version++;
     this.release(host, vm);
   }
 
-  /** Releases the lease of a guest that no longer executes, if the host can. */
+  /** Gives a host the lease of a VM. */
+  lease(host: SimHost, vm: SimVm): void {
+    vm.holder = host.incarnation;
+    vm.lastHolder = host;
+    vm.leaseVersion++;
+    host.hold.versions.delete(vm);
+    this.version++;
+  }
+
+  /** Whether `host` gets the word of `other` that it holds no guests. An old host never holds any. */
+  holdsNoGuests(other: SimHost, host: SimHost): boolean {
+    return other.spec.isOld ||
+      (other.hold.runs && !other.hold.isHolding && this.hears(host, other) && this.hears(other, host));
+  }
+
+  /** Whether virtxd leaves a lease alone because of its promises, even if that is free. */
+  mayBeHeld(host: SimHost, { lastHolder }: SimVm): boolean {
+    if (lastHolder === undefined || lastHolder === host || host.hold.quietForS <= 0) return false;
+    const isOff = lastHolder.testimony?.hostGeneration === lastHolder.sanlock.sector.generation;
+    return !isOff && !this.holdsNoGuests(lastHolder, host);
+  }
+
+  /** Releases the lease of a guest that no longer executes, or is held, if the host can. */
   release(host: SimHost, vm: SimVm): void {
     const { holder } = vm;
     if (holder?.host !== host.name || holder.hostGeneration !== host.sanlock.sector.generation) return;
-    if (!host.isMember || vm.guests.get(host) === "running") return;
+    if (!host.isMember || (vm.guests.get(host) === "running" && !host.hold.versions.has(vm))) return;
     vm.holder = undefined;
     this.version++;
   }
@@ -205,7 +237,7 @@ export class World {
   /** Lets a guest execute if it gets its lease, as libvirt does. */
   run(host: SimHost, vm: SimVm): boolean {
     if (!this.canLease(host) || !host.hasLibvirt || this.holderFor(host, vm) !== undefined) return false;
-    vm.holder = host.incarnation;
+    this.lease(host, vm);
     vm.startedAtS = this.nowS;
     this.setGuest(host, vm, "running");
     return true;
@@ -223,6 +255,7 @@ export class World {
     host.upAtS = isOff ? Infinity : this.nowS + this.scenario.bootS;
     host.sanlock.place = "outside";
     host.isSanlockDead = false;
+    host.hold = new SimHold(this, host, false);
     for (const vm of this.vms) if (vm.guests.has(host)) vm.guests.set(host, "off");
     this.refresh(host);
   }

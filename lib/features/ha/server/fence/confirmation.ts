@@ -3,11 +3,11 @@ import type { Logger } from "../../../../diagnostics/log.ts";
 import type { Leases } from "../../../../lease/leases.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { VirtxError } from "../../../../model/error.ts";
-import type { HostLease } from "../../../../model/lease.ts";
+import { type HostLease, missedAfterMs } from "../../../../model/lease.ts";
 import { msg, safe } from "../../../../model/message.ts";
 import { delay } from "../../../../std/delay.ts";
 import type { Presence } from "./ports.ts";
-import { isUnchanged, missedAfterMs, Renewals } from "../../../../lease/renewals.ts";
+import { isUnchanged, Renewals } from "../../../../lease/renewals.ts";
 
 const LOOK_MS = 500;
 /** Serf notices within this time that a host is off. */

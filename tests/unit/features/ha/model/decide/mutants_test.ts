@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import type { step } from "../../../../../../lib/features/ha/model/decide/step.ts";
+import { step } from "../../../../../../lib/features/ha/model/decide/step.ts";
+import { HOLD_RULES } from "../../../../../../lib/features/ha/model/simulate/hold.ts";
 import type { Scenario } from "../../../../../../lib/features/ha/model/simulate/scenario.ts";
 import { type Outcome, simulate } from "../../../../../../lib/features/ha/model/simulate/simulate.ts";
 import { golden } from "../../../../../support/fixtures.ts";
 import { CASES } from "../../../../../support/ha/cases.ts";
-import { MUTANTS, mutated } from "../../../../../support/ha/mutants.ts";
+import { HOLD_MUTANTS, MUTANTS, mutated, mutatedHold } from "../../../../../support/ha/mutants.ts";
 import { brokenIn, randomScenario, shrink } from "../../../../../support/ha/schedules.ts";
 import { search } from "../../../../../support/ha/small_model.ts";
 import { TempDir } from "../../../../../support/temp_dir.ts";
@@ -19,10 +20,10 @@ function deeds({ timeline }: Outcome): string {
 const EXPECTED = CASES.map(({ scenario }) => deeds(simulate(scenario)));
 
 /** What shows that a core is wrong: best an invariant, else another end of a case, else another course. */
-function killerOf(core: typeof step): string | undefined {
+function killerOf(core: typeof step, holdRules = HOLD_RULES): string | undefined {
   let byEnd, byCourse;
   for (const [at, { name, scenario, end }] of CASES.entries()) {
-    const outcome = simulate(scenario, { step: core });
+    const outcome = simulate(scenario, { step: core, holdRules });
     const broken = brokenIn(outcome);
     if (broken !== undefined) return `${broken} in "${name}"`;
     if (outcome.vms.map(({ host = "-" }) => host).join(" ") !== end) byEnd ??= `the end of "${name}"`;
@@ -36,6 +37,9 @@ Deno.test("each broken rule of the decision core is found", async () => {
   const directory = temp.path;
   const found = new Map<string, string | undefined>();
   for (const mutant of MUTANTS) found.set(mutant[0], killerOf(await mutated(mutant, directory)));
+  for (const mutant of HOLD_MUTANTS) {
+    found.set(mutant[0], killerOf(step, await mutatedHold(mutant, directory)));
+  }
   assert.deepEqual([...found.keys()].filter((fault) => found.get(fault) === undefined), []);
   const text = [...found].map(([fault, killer]) => `${fault}: ${killer}\n`).join("");
   assert.equal(text, golden("ha_mutants.txt", text));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { timelineText } from "../../../../../../lib/features/ha/cli/simulation/timeline.ts";
 import { simulate } from "../../../../../../lib/features/ha/model/simulate/simulate.ts";
-import { brokenIn, randomScenario, shrink } from "../../../../../support/ha/schedules.ts";
+import { brokenIn, randomOutage, randomScenario, shrink } from "../../../../../support/ha/schedules.ts";
 
 const SCHEDULES = Deno.env.has("VIRTX_TEST_LONG") ? 50_000 : 2_000;
 
@@ -19,6 +19,20 @@ Deno.test(`${SCHEDULES} random schedules of faults keep the invariants`, () => {
   }
   assert.ok(withRestart > SCHEDULES / 3, `only ${withRestart} schedules have a claim`);
   assert.ok(excused < SCHEDULES / 100, `${excused} schedules are not checked`);
+});
+
+Deno.test(`${SCHEDULES / 2} random outages of all hosts, with further faults in them, keep the invariants`, () => {
+  let [survived, killed] = [0, 0];
+  for (let seed = 0; seed < SCHEDULES / 2; seed++) {
+    const outcome = simulate(randomOutage(seed));
+    if (brokenIn(outcome) !== undefined) {
+      const small = shrink(randomOutage(seed));
+      assert.fail(`seed ${seed}, shrunk:\n${timelineText(simulate(small))}\n${JSON.stringify(small)}`);
+    }
+    if (outcome.timeline.some(({ text }) => text.startsWith("has the lease of"))) survived++;
+    if (outcome.timeline.some(({ text }) => text.startsWith("kills"))) killed++;
+  }
+  assert.ok(Math.min(survived, killed) > SCHEDULES / 20, `${survived} holds succeed, and ${killed} fail`);
 });
 
 Deno.test("a host without sanlock has lost its VMs when it wakes up, since its watchdog is overdue", () => {
