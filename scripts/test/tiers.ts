@@ -44,7 +44,7 @@ export const RELEASE_TESTS: readonly string[] = ["tests/long", "tests/stock/upgr
  * The long tests that run with the platforms, when their subject changes. None may be the only one that
  * guards data, rights, or that a VM runs only once.
  */
-export const UNGATED_LONG_TESTS: readonly string[] = [
+const UNGATED_LONG_TESTS: readonly string[] = [
   // Other systems, firmware and programs
   "features/opentofu/kinds",
   "features/opentofu/rebuild",
