@@ -32,6 +32,10 @@ if ("WorkerGlobalScope" in globalThis) {
 } else if (Deno.args[0] === "--stop-guests") {
   const { stopGuests } = await import("./lib/serve/stop_guests.ts");
   Deno.exit(await stopGuests());
+} else if (Deno.args[0] === "--hold-guests" && Deno.args[1] !== undefined) {
+  const { holdGuests } = await import("./lib/serve/hold_guests.ts");
+  await holdGuests(Deno.args[1]);
+  Deno.exit(0);
 } else if (Deno.args[0] === "--self-test") {
   const { selfTest } = await import("./lib/serve/self_test.ts");
   await selfTest();

@@ -1,20 +1,23 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { isGuarded } from "../domain_xml/devices/leases.ts";
 import { libvirtName } from "../domain_xml/libvirt_name.ts";
+import { HoldFiles } from "../lease/hold/hold_files.ts";
+import { Holds } from "../lease/hold/holds.ts";
 import { HostSetup } from "../lease/host_setup.ts";
 import { Leases } from "../lease/leases.ts";
 import { Runstate } from "../model/enums.ts";
 import type { Tree } from "../posix/tree.ts";
 import type { Mounted } from "../storage/mount.ts";
+import type { OtherHosts } from "./cluster.ts";
 import type { LocalHost } from "./local_host.ts";
 import type { StartContext } from "./start_context.ts";
 
 /** Constructs the leases of this host. Nothing is loaded or joined before their start. */
 export function openLeases(
   { config, directories, health, log, fault }: StartContext,
-  { hostUuid, hypervisor, inventory, monitor }: Pick<
-    LocalHost,
-    "hostUuid" | "hypervisor" | "inventory" | "monitor"
+  { hostUuid, hypervisor, inventory, monitor, cluster }: Pick<
+    LocalHost & OtherHosts,
+    "hostUuid" | "hypervisor" | "inventory" | "monitor" | "cluster"
   >,
   tree: Tree,
   storage: Mounted,
@@ -39,6 +42,10 @@ export function openLeases(
           .filter(({ runstate }) => runstate !== Runstate.paused)
           .filter(({ uuid, xml = "" }) => isGuarded(xml) && hypervisor.qemuPid(uuid, libvirtName(xml)))
           .map(({ summary }) => summary.name),
+      holds: new Holds(new HoldFiles(directories.run), (host) => {
+        const peer = cluster.member(host)?.peer;
+        return peer && { address: peer.address, canHold: peer.capabilities.has("holds") };
+      }),
       joined: (id) => monitor.setLockid(id),
       health,
       log,

@@ -14,6 +14,7 @@ import { SwitchedDisks } from "../vm/changes/switched_disks.ts";
 import { UndefinedVms } from "../vm/ownership/undefined_vms.ts";
 import { RECORD_DISKS_MS, UnrecordedDisks } from "../vm/ownership/unrecorded_disks.ts";
 import type { OtherHosts } from "./cluster.ts";
+import { HoldService } from "./hold_service.ts";
 import type { LocalHost } from "./local_host.ts";
 import { keepMemoryLow } from "./memory.ts";
 import { followFaults, footingsOf } from "./own_faults.ts";
@@ -89,6 +90,13 @@ export function startWatchers(
   const isStorageAway = () => parts.files.refusal() !== undefined;
   const leaseWatch = { ...parts, leases: storage.leases, isStorageAway, health, log };
   every(2_000, "watch the host's lease", () => watchLease(leaseWatch));
+  const { holds } = storage.leases;
+  if (holds !== undefined) {
+    const service = new HoldService(parts, holds, health, config.serfRpc === null);
+    every(2_000, "keep the hold service running", () => service.keep());
+    every(5_000, "read which hosts must promise", () => service.readRoster());
+    every(60_000, "check that guests could be held", () => service.check());
+  }
   every(5_000, "look for VMs that two hosts define", () => doubleDefinitions.look());
   every(SIGN_MS, "show other hosts by the storage that this one lives", () => vms.lunGuests.tell());
   every(15_000, "tell other hosts which disks are backing files", () => vms.cloneBases.tell());

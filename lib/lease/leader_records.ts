@@ -57,6 +57,11 @@ export async function recordedHolder(
   return { id, generation, state: hasLeft ? "left" : "unknown" };
 }
 
+/** The id of the host that has last taken a lease, even if it has released it. Undefined if none has. */
+export async function lastOwnerId(files: Files, lease: string): Promise<number | undefined> {
+  return recordIn(await files.readStart(lease, RECORD.bytes), LEASE_MAGIC)?.id || undefined;
+}
+
 /** Reads the sector of a host in the lockspace. Undefined if no host has ever had it. */
 export function hostLeaseIn(sector: Uint8Array): HostLease | undefined {
   const record = recordIn(sector, HOST_MAGIC);

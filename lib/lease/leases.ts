@@ -21,9 +21,11 @@ import { delay } from "../std/delay.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { EngineHost, LeaseEngine } from "./engine.ts";
+import { HeldLeases } from "./hold/held_leases.ts";
+import type { Holds } from "./hold/holds.ts";
 import { HostIds } from "./host_ids.ts";
 import { HostSetup } from "./host_setup.ts";
-import { isReleasedInBallot, recordedHolder } from "./leader_records.ts";
+import { isReleasedInBallot, lastOwnerId, recordedHolder } from "./leader_records.ts";
 import { LockDirectory } from "./lock_directory.ts";
 import { Lockspace, type LockspaceOptions, type Member } from "./lockspace.ts";
 
@@ -66,6 +68,7 @@ export class Leases implements Disposable {
   readonly #directory: LockDirectory;
   readonly #ids: HostIds;
   readonly #lockspace: Lockspace | undefined;
+  readonly #heldLeases: HeldLeases | undefined;
   /** The leases that this process holds for a change of a VM: that VM, by their keys. */
   readonly #heldFor = new Map<string, string | undefined>();
   #knownIds: { readonly hosts: ReadonlyMap<number, string>; readonly at: number } | undefined;
@@ -77,6 +80,31 @@ export class Leases implements Disposable {
     this.#directory = new LockDirectory({ tree, hostUuid, group: () => setup.group(), fault });
     this.#ids = new HostIds(tree, fault);
     this.#lockspace = use && new Lockspace({ ...use, hostUuid, directory: this.#directory, ids: this.#ids });
+    this.#heldLeases = use?.holds && new HeldLeases({
+      holds: use.holds,
+      hostUuid,
+      hostName: (uuid) => options.hostName?.(uuid) ?? uuid,
+      timing: () => this.member?.timing,
+      lastOwner: async (key) =>
+        await this.#directory.has(key)
+          ? await lastOwnerId(tree.files, this.#directory.fileOf(key).path)
+          : undefined,
+      hostsById: () => this.#ids.hosts(),
+      isOff: async (id) => {
+        const engine = this.#lockspace?.member?.engine;
+        return (await engine?.hostLeases(this.#directory.lockspace, id, id))?.[0]?.proof !== undefined;
+      },
+    });
+  }
+
+  /** Undefined if leases are switched off. */
+  get holds(): Holds | undefined {
+    return this.mode === "off" ? undefined : this.#o.use?.holds;
+  }
+
+  /** See {@link HeldLeases.quietForS}. */
+  get quietForS(): number {
+    return this.#heldLeases?.quietForS ?? 0;
   }
 
   get mode(): LeaseMode {
@@ -158,10 +186,15 @@ export class Leases implements Disposable {
   }
 
   /**
-   * Makes sure that no host may hold one of these leases.
+   * Makes sure that no host may hold one of these leases, or a guest that has released it in an outage.
    * @throws VirtxError lease_held, which names the host; storage
    */
   async requireFree(keys: readonly string[]): Promise<void> {
+    await this.#requireReleased(keys);
+    if (keys.length > 0 && await this.areUsed()) await this.#heldLeases?.requireUnheld(keys);
+  }
+
+  async #requireReleased(keys: readonly string[]): Promise<void> {
     for (const key of keys) {
       for (let looks = this.member ? RELEASE_LOOKS : 0;; looks--) {
         const holder = await this.#holder(key);
@@ -190,7 +223,16 @@ export class Leases implements Disposable {
    * @param vm the VM whose change may {@link end} these leases meanwhile
    */
   async hold(keys: readonly string[], vm?: string): Promise<AsyncDisposable> {
-    return await this.#hold(keys, vm, { removesNew: true });
+    const guard = await this.areUsed() ? this.#heldLeases : undefined;
+    if (guard === undefined) return await this.#hold(keys, vm, { removesNew: true });
+    if (this.member === undefined) await this.#requireMember();
+    // Taking a lease gives it another version, for which its held guest would be killed.
+    await (guard.quietForS > 0 ? this.requireFree(keys) : guard.requireUnheld(keys));
+    const owners = await guard.lastOwners(keys);
+    await using held = new AsyncDisposableStack();
+    held.use(await this.#hold(keys, vm, { removesNew: true }));
+    await guard.requireUnheld(keys, owners);
+    return held.move();
   }
 
   /**
@@ -394,7 +436,7 @@ export class Leases implements Disposable {
     for (let tries = RELEASE_LOOKS; tries > 0; tries--) {
       const held = await engine.acquire(keys.map((key) => this.#directory.fileOf(key)));
       if (held !== undefined) return held;
-      await this.requireFree(keys);
+      await this.#requireReleased(keys);
       await delay(RELEASE_LOOK_MS * Math.random()); // another host may be trying, too
     }
     throw new VirtxError(

@@ -12,6 +12,7 @@ import { delay } from "../std/delay.ts";
 import { regularly } from "../std/regularly.ts";
 import { SingleFlight } from "../std/single_flight.ts";
 import type { LeaseEngine } from "./engine.ts";
+import type { Holds } from "./hold/holds.ts";
 import type { HostIds } from "./host_ids.ts";
 import { DEFAULT_FIRE_TIMEOUT_S, type HostSetup } from "./host_setup.ts";
 import type { LockDirectory } from "./lock_directory.ts";
@@ -40,6 +41,7 @@ export interface LockspaceOptions {
   readonly storage: { readonly id: string | undefined; check(): Promise<VirtxError | undefined> };
   /** The names of the guests that execute here and have leases in their definitions. */
   readonly guests: () => readonly string[];
+  readonly holds?: Holds | undefined;
   /** Gets this host's id when it has joined. */
   readonly joined: (id: number) => void;
   readonly health: Health;
@@ -94,7 +96,11 @@ export class Lockspace implements Disposable {
 
   /** Joins in the background, if this host uses leases. */
   async start(): Promise<void> {
-    if (this.#o.mode === "off") await unlessMissing(Deno.remove(this.#o.memory));
+    const { mode, memory, holds } = this.#o;
+    if (mode === "off") {
+      await unlessMissing(Deno.remove(memory));
+      if (holds) await unlessMissing(Deno.remove(holds.files.plan.path)); // which ends the hold service
+    }
     await this.isUsed();
   }
 
@@ -179,10 +185,19 @@ export class Lockspace implements Disposable {
     if (place?.phase !== "joined") {
       throw new VirtxError("unavailable", msg`sanlock has left the lockspace; its log may show why`);
     }
+    await this.#beginQuietTime(engine, id);
     await Deno.writeTextFile(memory, storage.id ?? "", { mode: 0o600 });
     log.info("in sanlock's lockspace", { id, ...timing });
     this.#o.joined(id);
     return { engine, id, timing, joinedAt: isNew ? performance.now() : undefined };
+  }
+
+  /** It goes by the generation, since the hold service or an earlier virtxd may have made the join. */
+  async #beginQuietTime(engine: LeaseEngine, id: number): Promise<void> {
+    const { holds, directory } = this.#o;
+    if (holds === undefined) return;
+    const [own] = await engine.hostLeases(directory.lockspace, id, id);
+    holds.noteJoin(own?.generation ?? 0);
   }
 
   /**
@@ -190,6 +205,12 @@ export class Lockspace implements Disposable {
    * hosts at once that these guests have ended.
    */
   #requireNoGuests(): void {
+    if (this.#o.holds?.guests.length) {
+      throw new VirtxError(
+        "unavailable",
+        msg`its guests are held, and it is about to join the lockspace again`,
+      );
+    }
     const guests = this.#o.guests();
     if (guests.length === 0) return;
     const why = msg`guests run without their leases, which sanlock has lost: ${guests.join(", ")}; stop them`;

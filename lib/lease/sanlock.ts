@@ -4,6 +4,7 @@ import { mention, msg, safe } from "../model/message.ts";
 import { type DeathProof, type HostLease, LOCKSPACE } from "../model/lease.ts";
 import { DirectFiles } from "../posix/direct_file.ts";
 import { errnoName } from "../posix/errno.ts";
+import { monotonicS } from "../posix/monotonic.ts";
 import { openLibc } from "../posix/open_libc.ts";
 import { cString } from "../posix/symbols.ts";
 import { awaitedLater } from "../std/background.ts";
@@ -11,6 +12,7 @@ import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { CallQueue } from "./call_queue.ts";
 import type { EngineHost, LeaseEngine, LeaseFile, Place } from "./engine.ts";
+import { sanlockStatus } from "./hold/sanlock_client.ts";
 import { hostLeaseIn, revoked, SECTOR_BYTES } from "./leader_records.ts";
 import {
   HOST_BYTES,
@@ -21,12 +23,8 @@ import {
   resourceStruct,
   stampIn,
 } from "./sanlock_structs.ts";
-import { runTool, type Tool } from "../posix/run_tool.ts";
 
 const LIBRARY = "libsanlock_client.so.1";
-const CLIENT: Tool = { path: "/usr/sbin/sanlock", from: "sanlock", timeoutMs: 5_000, answers: true };
-const LAST_RENEWAL = new RegExp(`^s ${LOCKSPACE}:[^]*?renewal_last_success=(\\d+)`, "m");
-const CLOCK_MONOTONIC = 1;
 
 /** Each of these waits for the daemon, so none runs on the main thread. All return 0 or more for success. */
 function blocking<const P extends readonly Deno.NativeType[]>(...parameters: P) {
@@ -65,7 +63,6 @@ const SYMBOLS = {
 const LIBC = {
   free: { parameters: ["pointer"], result: "void" },
   close: { parameters: ["i32"], result: "i32" },
-  clock_gettime: { parameters: ["i32", "buffer"], result: "i32" },
 } as const satisfies Deno.ForeignLibraryInterface;
 
 /** SANLK_ACQUIRE_OWNER_NOWAIT: do not wait for the death of a holder. SANLK_REL_ALL. */
@@ -152,15 +149,11 @@ export class Sanlock implements LeaseEngine {
 
   /** The library only knows what the last renewal read before it wrote. The exact time takes the client. */
   async renewalAgeS(id: number, unlessWithinS: number): Promise<number | undefined> {
-    const [own] = await this.#hosts(id), timespec = new BigInt64Array(2);
-    const ageOf = (stamp: number): number => {
-      this.#libc.clock_gettime(CLOCK_MONOTONIC, timespec);
-      return Number(timespec[0]) - stamp;
-    };
+    const [own] = await this.#hosts(id);
+    const ageOf = (stamp: number): number => Math.floor(monotonicS()) - stamp;
     if (own !== undefined && ageOf(stampIn(own)) <= unlessWithinS) return undefined;
-    const { stdout } = await runTool(CLIENT, ["client", "status", "-D"]);
-    const stamp = Number(LAST_RENEWAL.exec(stdout)?.[1]);
-    return stamp > 0 ? ageOf(stamp) : undefined;
+    const stamp = (await sanlockStatus())?.renewedAtS;
+    return stamp && ageOf(stamp);
   }
 
   async #hosts(id: number): Promise<readonly DataView[]> {

@@ -192,6 +192,16 @@ export const PROBLEM_CODES = {
     "A job has left a guest off or paused",
     msg`Fix the cause; virtxd keeps trying to start it. To leave it off, run [virtx vm stop]`,
   ],
+  guests_held: [
+    "critical",
+    "Guests are held",
+    msg`Bring /vms back. Until then, restart no host and no switch`,
+  ],
+  guests_were_held: [
+    "info",
+    "Guests were held",
+    msg`Check that their systems have borne the wait for their disks`,
+  ],
   ha_blocked: [
     "critical",
     "HA restart is blocked",
@@ -209,6 +219,11 @@ export const PROBLEM_CODES = {
     msg`Stop or shrink VMs, add a host, or see [virtx host set --memory-overcommit]`,
   ],
   ha_unprotected: ["warning", "HA cannot protect the VM", msg`See [virtx ha status]`],
+  holds_unavailable: [
+    "warning",
+    "Guests would not outlast an outage of /vms",
+    msg`Open that port in the firewalls, and see journalctl -u virtxd-hold`,
+  ],
   host_cpu_busy: ["info", "CPUs are almost fully used", msg`Limit the CPU time of the busiest VMs`],
   host_disk_full: [
     "warning",

@@ -3,8 +3,6 @@ import { ExitCode } from "../cli/core/exit_code.ts";
 import { Cluster } from "../client/cluster.ts";
 import { Server } from "../client/server.ts";
 import { ConfigError, loadConfig } from "../daemon/config.ts";
-import { isReadByJournal, journalFormat } from "../daemon/journal.ts";
-import { createLogger, LogThreshold, textFormat } from "../daemon/log.ts";
 import { type Config, SETTINGS } from "../daemon/settings.ts";
 import { Directories } from "../daemon/start_context.ts";
 import { testHooks } from "../daemon/test_hooks.ts";
@@ -14,10 +12,10 @@ import { ShutdownMark } from "../host/shutdown_mark.ts";
 import { Hypervisor } from "../libvirt/hypervisor.ts";
 import { VirtxError } from "../model/error.ts";
 import { runTool, type Tool } from "../posix/run_tool.ts";
-import { systemClock } from "../std/clock.ts";
 import { delay } from "../std/delay.ts";
 import { systemTimers } from "../std/timers.ts";
 import { HostShutdown } from "../vm/guest/host_shutdown.ts";
+import { openServiceLog } from "./service_log.ts";
 
 const SYSTEMCTL: Tool = { path: "/usr/bin/systemctl", from: "systemd", timeoutMs: 60_000, answers: true };
 const RESUME_MS = 20_000;
@@ -28,7 +26,7 @@ type Settings = Pick<Config, "libvirtUri" | "socket" | "guestShutdownTimeout">;
 
 /** `virtxd --stop-guests`, which systemd runs when it stops the unit of setup/guests_unit.ts. */
 export async function stopGuests(): Promise<ExitCode> {
-  const log = openLog();
+  const log = openServiceLog();
   try {
     // The unit is also stopped by a removal of the package, or by a tool that restarts services.
     if ((await runTool(SYSTEMCTL, ["is-system-running"])).stdout.trim() !== "stopping") {
@@ -48,16 +46,6 @@ export async function stopGuests(): Promise<ExitCode> {
     logFailure(log, "error", "cannot shut the guests down", error);
     return ExitCode.unavailable;
   }
-}
-
-function openLog(): Logger {
-  const format = textFormat({ color: false });
-  return createLogger({
-    threshold: new LogThreshold("info"),
-    format: isReadByJournal(Deno.env) ? journalFormat(format) : format,
-    clock: systemClock,
-    write: (line) => void Deno.stderr.writeSync(new TextEncoder().encode(line)),
-  });
 }
 
 /** A mistake in the file must not cut the power of the guests. */

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { Directories } from "../daemon/start_context.ts";
+import { HoldFiles } from "../lease/hold/hold_files.ts";
 import { HostSetup } from "../lease/host_setup.ts";
 import { VirtxError } from "../model/error.ts";
 import { runInForeground } from "../posix/foreground.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
+import { unlessMissing } from "../posix/unless_missing.ts";
 import { delay } from "../std/delay.ts";
 import { READABLE } from "./changed_files.ts";
 import { edit, withoutOurSettings, withSettings } from "./key_value_files.ts";
@@ -110,6 +113,7 @@ function doesNotRun(service: string): VirtxError {
  */
 export async function removeLeases({ files, report, systemd, fault }: SetupTools): Promise<void> {
   await files.remove(USED_LEASES);
+  await dismissHoldService();
   if (await isInLockspace() && !await leaveLockspace()) {
     throw new VirtxError("unavailable", "sanlock cannot leave the lockspace: /var/log/sanlock.log shows why");
   }
@@ -124,4 +128,9 @@ export async function removeLeases({ files, report, systemd, fault }: SetupTools
   for (const path of [NEEDRESTART_PATH, WDMD_DROP_IN, SANLOCK_DROP_IN]) await files.remove(path);
   report.step("removed", "sanlock", "from libvirt, and from the lockspace");
   await fault("sanlock");
+}
+
+/** Without its plan, the service ends as soon as it holds no guest. virtxd must have stopped. */
+export async function dismissHoldService(): Promise<void> {
+  await unlessMissing(Deno.remove(new HoldFiles(new Directories(undefined).run).plan.path));
 }

@@ -19,7 +19,7 @@ import { VirtxError } from "../model/error.ts";
 import { dotted, versionNumber } from "../model/version_number.ts";
 
 const OLDEST_LIBVIRT = "9.0";
-const PORTS = "{4789/udp,7946/udp,7946/tcp,8080/tcp,8443/tcp,16514/tcp,49152-49215/tcp}";
+const PORTS = "{4789/udp,7946/udp,7946/tcp,8080/tcp,8443/tcp,8443/udp,16514/tcp,49152-49215/tcp}";
 
 /**
  * Defaults of the distribution that may get in the way. They are advice, not problems: a local SELinux module

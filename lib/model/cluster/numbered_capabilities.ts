@@ -18,4 +18,5 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   "job_drills",
   // 0.8.0
   "sealed_backups",
+  "holds",
 ];

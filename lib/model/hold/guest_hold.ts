@@ -42,7 +42,7 @@ export type HoldAction<Guest> =
   | { readonly kind: "release" | "acquire" | "kill"; readonly guest: Guest };
 
 /** How long after its last renewal a host asks for promises. Two renewals have failed by then. */
-export function holdAfterS({ ioTimeoutS }: LeaseTiming): number {
+function holdAfterS({ ioTimeoutS }: LeaseTiming): number {
   return 6 * ioTimeoutS;
 }
 

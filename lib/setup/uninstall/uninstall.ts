@@ -15,6 +15,7 @@ import { readIfAny } from "../../posix/read_if_any.ts";
 import { PRIVATE } from "../changed_files.ts";
 import { requireRoot } from "../examination.ts";
 import { stopVirtxd } from "../host_removal.ts";
+import { dismissHoldService } from "../lease_setup.ts";
 import type { Report } from "../report.ts";
 import { allOrNothing } from "../setup_tools.ts";
 import { type Dependency, type Destination, type Trace } from "./dependency.ts";
@@ -90,6 +91,7 @@ async function removeFromHost(traces: readonly Trace[], to: Destination, report:
     if (to === "libvirt") {
       await tools.files.write(UNINSTALLING, "", PRIVATE);
       await stopVirtxd(tools);
+      await dismissHoldService();
     }
     for (const trace of traces) await trace.removeStopped?.(tools);
     await tools.files.remove(UNINSTALLING);

@@ -7,14 +7,16 @@ import { isActive } from "../../host/local_domains.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import type { Leases } from "../../lease/leases.ts";
 import { Runstate } from "../../model/enums.ts";
+import { monotonicS } from "../../posix/monotonic.ts";
 import { listed } from "../../std/listed.ts";
 import type { Autostart } from "./autostart.ts";
 import type { EndLog } from "./end_log.ts";
+import { reportHold } from "./hold_report.ts";
 
 /** Dependencies of {@link watchLease}. */
 export interface LeaseWatchOptions {
   readonly monitor: Pick<HostMonitor, "domain" | "domains">;
-  readonly leases: Pick<Leases, "secondsLeft">;
+  readonly leases: Pick<Leases, "secondsLeft"> & Partial<Pick<Leases, "holds">>;
   readonly isStorageAway: () => boolean;
   readonly ends: Pick<EndLog, "expire" | "awaitingRestart">;
   readonly autostart: Pick<Autostart, "restart">;
@@ -42,6 +44,10 @@ export async function watchLease(o: LeaseWatchOptions): Promise<void> {
     health.report("lost leases", { code: "vm_lease_lost", reason, causes });
   }
 
+  const state = leases.holds?.files.state.read();
+  if (state !== undefined) reportHold(health, state.hold, monotonicS());
+  const held = new Set(state?.guests.map(({ vm }) => vm));
+
   const left = await leases.secondsLeft(o.isStorageAway());
   // A paused guest holds no lease.
   const guests = left === undefined ? [] : [...monitor.domains()]
@@ -49,14 +55,16 @@ export async function watchLease(o: LeaseWatchOptions): Promise<void> {
     .map(({ uuid }) => uuid);
   // It lasts until vm_lease_lost takes over. Otherwise the expiry would be notified as a resolution.
   const wasCounting = health.conditions.some(({ code }) => code === "lease_expiring");
-  const doomed = left ? guests : guests.filter((vm) => wasCounting && !waiting.includes(vm));
+  const doomed = guests.filter((vm) => !held.has(vm) && (left || (wasCounting && !waiting.includes(vm))));
   if (doomed.length === 0) health.clear("lease expiry");
   else {
     const reason = left
-      ? msg`sanlock kills ${named(doomed)} in ${left} s unless it can renew the host's lease on /vms`
+      ? msg`sanlock kills ${named(doomed)} in ${left} s unless it can renew the host's lease on /vms,
+        or all hosts have lost /vms`
       : msg`the host's lease on /vms has expired, so sanlock is killing ${named(doomed)}`;
     const isNew = health.report("lease expiry", { code: "lease_expiring", reason });
     if (isNew) log.warn("the host's lease is expiring", { reason: String(reason) });
   }
-  await ends.expire(new Set(left === 0 ? guests : []));
+  // Held guests count too, so that they restart if the hold fails.
+  await ends.expire(new Set([...left === 0 ? guests : [], ...held]));
 }

@@ -128,13 +128,16 @@ export class GuestLeases {
     if (!leasesIn(xml).isGuarded) return "records";
     const isOff = hypervisor.qemuPid(uuid, libvirtName(xml)) === undefined;
     if (isOff) return leases.mode === "off" ? "records" : "lease";
+    // A held guest has neither got its leases nor lost them.
+    const isHeld = (): boolean => leases.holds?.guests.some(({ vm }) => vm === uuid) ?? false;
+    if (isHeld()) return undefined;
     if (leases.member === undefined) return leases.areLost ? "lost" : undefined;
     // sanlock goes on holding a file that was removed, while other hosts would make a new one.
     const held = leases.exists(vmLeaseKey(uuid))
       .then((exists) => exists ? this.#heldBy({ uuid, xml }) : "unknown" as const)
       .catch(unlessDefect(log, "cannot ask sanlock", { vm: uuid }));
     const count = await settlesWithin(GUARD_MS, held) ? await held : undefined;
-    if (count === undefined) return undefined;
+    if (count === undefined || isHeld()) return undefined;
     return count === "unknown" || (count === 0 && runstate === Runstate.running) ? "lost" : "lease";
   }
 

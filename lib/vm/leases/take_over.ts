@@ -27,7 +27,10 @@ export async function holdForTakeOver(
   return await onStorage(msg`it may be running`, async () => {
     const key = vmLeaseKey(vm);
     const before = await leases.holder(key);
-    if (before === undefined && !isGuarded(xml)) return new AsyncDisposableStack();
+    if (before === undefined && !isGuarded(xml)) {
+      await leases.requireFree([key]); // a held guest has released it
+      return new AsyncDisposableStack();
+    }
     const held = await leases.hold([key]);
     if (before !== undefined && !mayHold(before)) {
       const { uuid: host = "", id, generation, state } = before;

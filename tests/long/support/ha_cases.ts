@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { deadAfterS } from "../../../lib/model/lease.ts";
+import { HostState } from "../../../lib/model/enums.ts";
+import { deadAfterS, HOLD_PORT } from "../../../lib/model/lease.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { partition } from "../../../scripts/lab/faults/packets.ts";
 import { kill } from "../../../scripts/lab/faults/processes.ts";
@@ -8,6 +9,7 @@ import { until } from "../../../scripts/lab/until.ts";
 import { resets } from "../../../scripts/lab/watchdog.ts";
 import { print } from "../../../scripts/progress.ts";
 import { HA_PATIENCE_MS, untilShown } from "../../lab/support/ha_status.ts";
+import { heldLeases, untilHeld } from "../../lab/support/leased_lab.ts";
 import { IS_LONG } from "../../support/walk_length.ts";
 import type { HaLab } from "./ha_lab.ts";
 
@@ -89,12 +91,77 @@ const HA_CASES = {
     return undefined;
   },
 
-  /** The time counts from the return of the storage. */
   async "storage of all away until the leases have expired"(ha, n) {
-    await hangAll(ha, IS_LONG ? 300_000 : 1_000 * (deadAfterS(ha.timing) + 45));
-    const back = await restarts(ha, () => ha.repair());
-    assert.equal(await ha.hostOf(), n);
+    const before = await resets(ha.host(n));
+    const leases = await heldLeases(ha.host(n));
+    await runsOn(ha, async () => {
+      {
+        using _hung = await holdGuests(ha, n);
+        // The hold needs no virtxd.
+        await ha.cluster.killDaemon(other(n));
+        await (IS_LONG ? delay(600_000) : pastDeath(ha));
+      }
+      const back = performance.now();
+      await untilHeld(ha.host(n), leases);
+      print(`The guest had its leases ${Math.round(performance.now() - back)} ms after the storage\n`);
+      await untilReported(ha, n, /1 guest was held for \d+ (s|min) during an outage of \/vms"/);
+    });
+    assert.equal(await resets(ha.host(n)), before);
+    return undefined;
+  },
+
+  /** The time counts from the return of the storage. */
+  async "storage of all away, and back for the other host only"(ha, n) {
+    const before = await resets(ha.host(n));
+    using _hung = await holdGuests(ha, n);
+    const back = await restarts(ha, () => ha.hang(other(n))[Symbol.dispose]());
+    assert.deepEqual([await ha.hostOf(), await resets(ha.host(n))], [other(n), before]);
     return back;
+  },
+
+  /** The release and the host's leaving reach the storage, so the VM looks free while its guest writes. */
+  async "storage of all away, and the hold service hangs"(ha, n) {
+    const before = await resets(ha.host(n));
+    const { uuid } = ha.writer;
+    using hung = await holdGuests(ha, n);
+    const hasLeft = async () =>
+      !/^s \S+ *$/m.test(await ha.host(n).exec(["sanlock", "client", "gets"])) || undefined;
+    await until("the lockspace to fail", hasLeft, 30_000);
+    const back = await restarts(ha, async () => {
+      await signalHoldService(ha, n, "STOP");
+      hung.dispose();
+      await using _cut = await cutOff(ha, n);
+      const { cluster } = ha;
+      await untilShown(cluster, other(n), uuid, { state: "waiting", why: /may have kept it running/ });
+      const isLost = async () => await cluster.cstate(other(n), n) === HostState.failed || undefined;
+      await until("Serf to miss the host", isLost, 30_000);
+      await assert.rejects(
+        cluster.daemon(other(n)).json("PUT", `/vms/${uuid}/register`, { host: cluster.uuid(other(n)) }),
+        { code: "lease_held", message: /had the lease last/ },
+      );
+      assert.deepEqual(await ha.runsOn(uuid), [n]);
+    });
+    assert.equal(await resets(ha.host(n)), before + 1);
+    return back;
+  },
+
+  /** Nobody can move the expiry of the process that has died. */
+  async "storage of all away, and the hold service killed"(ha, n) {
+    const before = await resets(ha.host(n));
+    using hung = await holdGuests(ha, n);
+    return await restarts(ha, async () => {
+      await signalHoldService(ha, n, "KILL");
+      const isKilled = async () => (await ha.runsOn(ha.writer.uuid)).length === 0 || undefined;
+      await until("its successor to kill the guest", isKilled, 30_000);
+      assert.equal(await resets(ha.host(n)), before);
+      await until(
+        "the reset",
+        async () => await resets(ha.host(n)) > before || undefined,
+        HA_PATIENCE_MS,
+        1_000,
+      );
+      hung.dispose();
+    });
   },
 
   /** The time counts from the return of the power. */
@@ -177,6 +244,30 @@ async function hangAll(ha: HaLab, ms: number): Promise<void> {
   using hung = new DisposableStack();
   for (const n of ha.cluster.numbers) hung.use(ha.hang(n));
   await delay(ms);
+}
+
+/** Hangs the storage of all hosts until the result is disposed, and waits until a host holds its guests. */
+async function holdGuests(ha: HaLab, n: number): Promise<DisposableStack> {
+  for (const each of ha.cluster.numbers) {
+    const runs = async () =>
+      (await ha.host(each).exec(["ss", "-lun"])).includes(`:${HOLD_PORT} `) || undefined;
+    await until("the hold service", runs, 60_000, 500);
+  }
+  using hung = new DisposableStack();
+  for (const each of ha.cluster.numbers) hung.use(ha.hang(each));
+  await untilReported(ha, n, /guests_held|hold their guests/);
+  return hung.move();
+}
+
+async function signalHoldService(ha: HaLab, n: number, signal: string): Promise<void> {
+  const { service } = JSON.parse(await ha.host(n).exec(["cat", "/run/virtxd/hold-state.json"]));
+  await ha.host(n).exec(["sh", "-c", `kill -${signal} ${service.pid}`]);
+}
+
+async function untilReported(ha: HaLab, n: number, condition: RegExp): Promise<void> {
+  const isReported = async () =>
+    condition.test(await (await ha.cluster.daemon(n).fetch("/problems")).text()) || undefined;
+  await until(`${condition} to be reported`, isReported, 60_000, 500);
 }
 
 /** Separates a host from all others, until the result is disposed. */

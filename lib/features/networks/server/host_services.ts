@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The ports that a forward must leave to the hosts. */
 import { VirtxError } from "../../../model/error.ts";
+import { HOLD_PORT } from "../../../model/lease.ts";
 import { isInAny, subnetsOf } from "../model/addresses.ts";
 import { isWildcard, type Listener } from "../model/forwards.ts";
 import type { Network } from "../schema/networks.ts";
@@ -12,6 +13,7 @@ export const CLUSTER_SERVICES: readonly (Listener & { readonly service: string }
   ["tcp", "22", "SSH"],
   ["tcp", "7946", "Serf"],
   ["udp", "7946", "Serf"],
+  ["udp", `${HOLD_PORT}`, "holds of guests"],
   ["udp", `${VXLAN_PORT}`, "overlay networks"],
   ["tcp", "16509", "libvirt"],
   ["tcp", "16514", "libvirt"],

@@ -61,7 +61,7 @@ export interface HostView {
   /** Only the host itself knows that. */
   readonly isShuttingDown?: boolean | undefined;
   readonly testimony?: Testimony | undefined;
-  /** Whether it has just said that it holds no guests without their leases. It is asked while this is quiet. */
+  /** Whether it has just said that it holds no guests without their leases. Only a quiet host asks. */
   readonly holdsNoGuests?: boolean | undefined;
 }
 

@@ -2,6 +2,7 @@
 import { movedTo } from "../../../../model/cluster/ha_record.ts";
 import type { Testimony } from "../decide/types.ts";
 import { Fencing } from "./fencing.ts";
+import { HoldService } from "./hold_service.ts";
 import type { Checker } from "./invariants.ts";
 import { ACTIVE, EXECUTING, type SimHost, type SimVm, type World } from "./world.ts";
 
@@ -12,6 +13,7 @@ const HARM_S = 10;
 export class Machines {
   readonly #world: World;
   readonly #checker: Checker;
+  readonly #holds: HoldService;
   readonly #fencing: Fencing | undefined;
   /** Renewals that sanlock has given up, and that still reach the storage. */
   #lateWrites: { readonly host: SimHost; readonly generation: number; readonly atS: number }[] = [];
@@ -21,6 +23,7 @@ export class Machines {
   constructor(world: World, checker: Checker) {
     this.#checker = checker;
     this.#world = world;
+    this.#holds = new HoldService(world, checker);
     this.#fencing = world.scenario.hasFenceDevices ? new Fencing(world, checker, this) : undefined;
   }
 
@@ -32,7 +35,7 @@ export class Machines {
         world.tell("fact", host.name, "has booted");
         world.refresh(host);
       }
-      host.hold.tick(this.#checker);
+      this.#holds.tick(host);
       if (host.hasSanlock) this.#sanlock(host);
       const isOverdue = host.sanlock.isOverdue(host.clock) || host.hold.isOverdue;
       if (world.scenario.hasWatchdog && isOverdue && !host.has("host-suspended")) {

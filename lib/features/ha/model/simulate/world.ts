@@ -30,7 +30,7 @@ export class Conditions {
 export class SimHost extends Conditions {
   readonly name: string;
   readonly sanlock: Sanlock;
-  hold: SimHold;
+  hold: SimHold<SimVm>;
   /** When it will have booted. Infinity while it has no power. */
   upAtS = 0;
   /** Its monotonic clock, in seconds. */
@@ -53,7 +53,8 @@ export class SimHost extends Conditions {
     super();
     this.name = spec.name;
     this.sanlock = sanlock;
-    this.hold = new SimHold(world, this, true);
+    this.hold = new SimHold(this, world.scenario.timing, world.holdRules);
+    this.hold.hasJoined = true;
   }
 
   get incarnation(): Incarnation {
@@ -255,7 +256,7 @@ export class World {
     host.upAtS = isOff ? Infinity : this.nowS + this.scenario.bootS;
     host.sanlock.place = "outside";
     host.isSanlockDead = false;
-    host.hold = new SimHold(this, host, false);
+    host.hold = new SimHold(host, this.scenario.timing, this.holdRules);
     for (const vm of this.vms) if (vm.guests.has(host)) vm.guests.set(host, "off");
     this.refresh(host);
   }

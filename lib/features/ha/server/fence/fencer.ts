@@ -30,7 +30,7 @@ const RESTART_MS = 300_000;
 
 /** Dependencies of {@link Fencer}. */
 export interface FencerOptions {
-  readonly leases: Pick<Leases, "member" | "hosts" | "hostLeases" | "revoke" | "exclusively">;
+  readonly leases: Pick<Leases, "member" | "quietForS" | "hosts" | "hostLeases" | "revoke" | "exclusively">;
   readonly devices: Pick<FenceDevices, "all" | "open" | "login" | "watch">;
   readonly pool: SilenceWatchOptions["pool"];
   readonly heartbeats: Pick<HeartbeatFile, "read" | "write">;
@@ -229,7 +229,8 @@ export class Fencer implements Disposable {
     if (!isWanted(host) || presence.mayBeActive(host)) return false;
     const told = (await leases.hosts()).find(({ id }) => id === seen.id);
     if (!isUnchanged(seen, (await leases.hostLeases()).get(host)) || this.#isDisposed) return false;
-    const isFailing = told?.state === "failing" && told.generation === seen.generation;
+    // A host that holds its guests on this one's promise fails to renew, too.
+    const isFailing = told?.state === "failing" && told.generation === seen.generation && !leases.quietForS;
     return isFailing && this.#renewals.hasMissed(host) || this.#dueForMs(host, seen) >= 0;
   }
 

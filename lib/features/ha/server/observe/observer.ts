@@ -164,11 +164,25 @@ export class Observer {
     if (own?.state !== "live" || member === undefined) {
       return this.blind("sanlock does not report the hosts yet");
     }
-    const observation = this.#observation(found, vms, {
-      generation: own.generation,
-      joinedAt: member.joinedAt,
-    });
+    const observation = await this.#withPromises(
+      this.#observation(found, vms, { generation: own.generation, joinedAt: member.joinedAt }),
+    );
     return { observation, found, unreadable, freeze: this.#freeze?.order, objection: undefined };
+  }
+
+  /** This comes last: a promise that was given before a proof must be seen with it. */
+  async #withPromises(observation: Observation): Promise<Observation> {
+    const { self, storage: { leases } } = this.#o;
+    const { quietForS } = leases;
+    if (quietForS === 0) return observation;
+    const quietUntil = performance.now() + 1_000 * quietForS;
+    // A host that Serf has lost would only delay each look, and with it a failover by testimony.
+    const reachable = new Set(observation.hosts.flatMap(({ uuid, serf }) => serf === "alive" ? [uuid] : []));
+    const homes = observation.vms.flatMap(({ record }) => this.#isAstray(record) ? [record.host] : []);
+    const asked = [...new Set(homes)].filter((host) => host !== self && reachable.has(host));
+    const clear = await leases.holds?.holdingNothing(asked);
+    const hosts = observation.hosts.map((host) => ({ ...host, holdsNoGuests: clear?.has(host.uuid) }));
+    return { ...observation, hosts, quietUntil };
   }
 
   /** A host whose settings are damaged keeps those that were last read. */

@@ -70,6 +70,8 @@ class Site implements Disposable {
     this.#held.dispose();
   }
 
+  quietForS = 0;
+
   host(name: string): Host {
     return this.hosts.find((host) => host.name === name) ?? assert.fail(name);
   }
@@ -113,10 +115,14 @@ class Site implements Disposable {
       user: "",
       poweron: this.poweron,
     });
+    const quietForS = () => this.quietForS;
     return new Fencer({
       self: self.name,
       leases: {
         member: { id: self.lease.id, timing: this.timing },
+        get quietForS() {
+          return quietForS();
+        },
         hosts: () =>
           Promise.resolve(
             this.hosts.map((host) => ({ ...host.lease, uuid: host.name, state: this.#stateOf(host) })),
@@ -246,6 +252,14 @@ Deno.test("a host that hangs loses its power when sanlock calls it failing, by o
   assert.equal(site.host("b").lease.proof, "fence");
   await site.pass(60_000);
   assert.match(site.switched.join(), /^(.) cuts b,\1 starts b$/);
+});
+
+Deno.test("a quiet host cuts no power by the lease alone, since the other one may hold its guests", async () => {
+  using site = await after(27_000, HUNG, Object.assign(new Site("abc", true), { quietForS: 100 }));
+  assert.deepEqual(site.switched, []);
+  site.quietForS = 0;
+  await site.pass(10_000);
+  assert.equal(site.host("b").lease.proof, "fence");
 });
 
 Deno.test("a fenced host is powered on again, however slow or busy its BMC is", async () => {
