@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
-import { HostState } from "../../../lib/model/enums.ts";
+import { errorMessage } from "../../../lib/model/error.ts";
 import { deadAfterS, HOLD_PORT } from "../../../lib/model/lease.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { partition } from "../../../scripts/lab/faults/packets.ts";
@@ -124,22 +124,25 @@ const HA_CASES = {
     const before = await resets(ha.host(n));
     const { uuid } = ha.writer;
     using hung = await holdGuests(ha, n);
+    await ha.cluster.killDaemon(n);
     const hasLeft = async () =>
       !/^s \S+ *$/m.test(await ha.host(n).exec(["sanlock", "client", "gets"])) || undefined;
     await until("the lockspace to fail", hasLeft, 30_000);
     const back = await restarts(ha, async () => {
       await signalHoldService(ha, n, "STOP");
       hung.dispose();
-      await using _cut = await cutOff(ha, n);
       const { cluster } = ha;
       await untilShown(cluster, other(n), uuid, { state: "waiting", why: /may have kept it running/ });
-      const isLost = async () => await cluster.cstate(other(n), n) === HostState.failed || undefined;
-      await until("Serf to miss the host", isLost, 30_000);
-      await assert.rejects(
-        cluster.daemon(other(n)).json("PUT", `/vms/${uuid}/register`, { host: cluster.uuid(other(n)) }),
-        { code: "lease_held", message: /had the lease last/ },
-      );
       assert.deepEqual(await ha.runsOn(uuid), [n]);
+      await kill(ha.host(n), "serf");
+      // Other guards refuse first, until the host has been silent for a while.
+      const register = () =>
+        cluster.daemon(other(n)).json("PUT", `/vms/${uuid}/register`, { host: cluster.uuid(other(n)) })
+          .then(
+            () => assert.fail("it was taken over"),
+            (error) => /had the lease last/.test(errorMessage(error)) || undefined,
+          );
+      await until("the promise to refuse a take-over", register, 60_000, 2_000);
     });
     assert.equal(await resets(ha.host(n)), before + 1);
     return back;
