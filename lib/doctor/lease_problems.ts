@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { HostSetup } from "../lease/host_setup.ts";
+import { DEFAULT_FIRE_TIMEOUT_S, HostSetup } from "../lease/host_setup.ts";
+import { ITCO, lateDevice, watchdogDevices } from "../lease/watchdog.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { valuesOf } from "../setup/key_value_files.ts";
 import { clusterFireTimeoutS, hasAny, leaseMode, leaseObstacles } from "../setup/lease_plan.ts";
@@ -35,10 +36,10 @@ export async function leaseProblems(
   if (systemd !== undefined && !await systemd.isEnabled("sanlock")) {
     problems.push({ what: "sanlock will not start at the next boot", todo: "systemctl enable sanlock" });
   }
-  return [...problems, ...await daemonProblems()];
+  return [...problems, ...await daemonProblems(fireTimeoutS ?? DEFAULT_FIRE_TIMEOUT_S)];
 }
 
-async function daemonProblems(): Promise<readonly Problem[]> {
+async function daemonProblems(fireTimeoutS: number): Promise<readonly Problem[]> {
   if (!await answers("sanlock")) {
     return [{
       what: "sanlock does not run, so no VM can start here, and those that run have lost their leases",
@@ -56,6 +57,13 @@ async function daemonProblems(): Promise<readonly Problem[]> {
     problems.push({
       what: "wdmd does not run, which sanlock needs for its watchdog",
       todo: "systemctl start wdmd; if it ends again, journalctl -u wdmd -n 20 shows why",
+    });
+  } else if (lateDevice(watchdogDevices(), fireTimeoutS) !== undefined) {
+    problems.push({
+      what:
+        `With this wdmd, the watchdog ${ITCO} resets the host after ${2 * fireTimeoutS} s, but its leases ` +
+        `expire after ${fireTimeoutS} s. So VMs do not fail over from or to this host`,
+      todo: `${SET_UP}; then move the VMs away, and reboot`,
     });
   }
   if (await runsWith("max_worker_threads=[0-9]")) {

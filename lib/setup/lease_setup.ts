@@ -1,9 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { Directories } from "../daemon/start_context.ts";
 import { HoldFiles } from "../lease/hold/hold_files.ts";
-import { HostSetup } from "../lease/host_setup.ts";
+import { DEFAULT_FIRE_TIMEOUT_S, HostSetup } from "../lease/host_setup.ts";
+import { ITCO, lateDevice, watchdogDevices } from "../lease/watchdog.ts";
 import { VirtxError } from "../model/error.ts";
-import { runInForeground } from "../posix/foreground.ts";
 import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { delay } from "../std/delay.ts";
@@ -23,6 +23,7 @@ import {
 } from "./sanlock_units.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import type { Systemd } from "./systemd.ts";
+import { chooseWatchdog, OTHER_WATCHDOG_SETTINGS } from "./watchdog_choice.ts";
 import { STATE_DIRECTORY } from "../model/paths.ts";
 
 /** How long sanlock and wdmd may take to start. */
@@ -42,16 +43,24 @@ export async function setUpLeases(tools: SetupTools, hostUuid: string, plan: Lea
     await fault(path);
   };
   const options = sanlockOptions(hostUuid, plan.hasWatchdog);
-  if (plan.hasWatchdog) await requireWatchdog();
+  const avoidsItco = plan.hasWatchdog && (await chooseWatchdog()).avoidsItco;
   const written = [
     await files.write(SANLOCK_DROP_IN, sanlockDropIn(options), READABLE),
-    await files.write(WDMD_DROP_IN, WDMD_DROP_IN_TEXT, READABLE),
+    await files.write(
+      WDMD_DROP_IN,
+      WDMD_DROP_IN_TEXT + (avoidsItco ? OTHER_WATCHDOG_SETTINGS : ""),
+      READABLE,
+    ),
     await edit(files, SANLOCK_SETTINGS, (text) => withSettings(text, sanlockSettings(plan.fireTimeoutS))),
     await hasNeedrestart() && await files.write(NEEDRESTART_PATH, `${NEEDRESTART_RULE}\n`, READABLE),
   ];
   await note(written.includes(true), "sanlock.service.d, wdmd.service.d", "sanlock's services");
+  if (avoidsItco) {
+    report.line(`  With this wdmd, ${ITCO} resets a host too late, so it gets another watchdog.`);
+  }
+  const wdmd = avoidsItco ? "wdmd -w with the other watchdog's device; " : "wdmd; ";
   if (systemd !== undefined) await startDaemons(tools, systemd, plan);
-  else report.line(`  Start these yourself: ${plan.hasWatchdog ? "wdmd; " : ""}sanlock daemon ${options}`);
+  else report.line(`  Start these yourself: ${plan.hasWatchdog ? wdmd : ""}sanlock daemon ${options}`);
   if (!plan.hasWatchdog) report.line("  Without a watchdog a VM can run twice after sanlock was killed.");
 
   let isNew = false;
@@ -62,19 +71,6 @@ export async function setUpLeases(tools: SetupTools, hostUuid: string, plan: Lea
     isNew = await edit(files, path, (text) => withSettings(text, settings));
   }
   await note(isNew, "/etc/libvirt/qemu.conf", "libvirt's plugin for sanlock");
-}
-
-/** @throws VirtxError unavailable if this host has no watchdog, and cannot load the kernel's */
-async function requireWatchdog(): Promise<void> {
-  // A shell looks, because the executable may not read /dev and /sys. IPMI's watchdog is not in the latter.
-  const isThere = "test -e /dev/watchdog || test -e /sys/class/watchdog/watchdog0";
-  const argv = ["sh", "-c", `${isThere} || /sbin/modprobe softdog 2>/dev/null`];
-  if (await runInForeground({ argv, env: {} }) === 0) return;
-  throw new VirtxError(
-    "unavailable",
-    "Leases need a watchdog, but this host has none, and modprobe softdog fails. Load the driver of its " +
-      "watchdog, or repeat this with --no-watchdog",
-  );
 }
 
 /** Restarts sanlock unless it is in a lockspace: until then it holds nothing, and afterwards it refuses. */
@@ -91,8 +87,16 @@ async function startDaemons(
     report.step(isKept ? "kept" : "started", service, isKept ? "the service runs" : undefined);
     await fault(service);
   };
-  if (hasWatchdog) await ensure("wdmd", await systemd.isActive("wdmd"));
   const isBusy = await isInLockspace();
+  const late = hasWatchdog ? lateDevice(watchdogDevices(), DEFAULT_FIRE_TIMEOUT_S) : undefined;
+  // wdmd does not stop while it guards a lockspace, and a device that stays armed would reset the host.
+  const switchesNow = late !== undefined && late.canDisarm && !isBusy;
+  if (hasWatchdog) await ensure("wdmd", !switchesNow && await systemd.isActive("wdmd"));
+  if (late !== undefined && !switchesNow) {
+    report.line(
+      `  wdmd keeps ${ITCO} until the next boot of this host. Until then, its VMs do not fail over.`,
+    );
+  }
   await ensure("sanlock", isBusy);
   if (isBusy && !await runsWith(`use_watchdog=${hasWatchdog ? 1 : 0}`)) {
     report.line("  sanlock is in use, and gets its new options at the next boot of this host.");

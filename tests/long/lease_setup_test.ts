@@ -87,6 +87,25 @@ Deno.test("init and join set sanlock up, the doctor checks it, and leave undoes 
     assert.equal((await heldLeases(two)).length, 2);
   });
 
+  await step(
+    "Intel's watchdog counts as none while it would fire late, and the setup replaces it",
+    async () => {
+      const device = "/sys/class/watchdog/watchdog0";
+      await must(two, `cd ${device}; echo iTCO_wdt >identity; echo active >state; echo 30 >timeout`);
+      await sound(two);
+      await must(two, `echo 60 >${device}/timeout`);
+      assert.match(await refusal(two, "virtxd doctor"), /iTCO_wdt resets the host after 120 s/);
+      assert.match(
+        await refusal(two, "virtx ha enable db"),
+        /has a watchdog that takes 120 s instead of 60 s/,
+      );
+      if ((await two.run(["grep", "-q", "iTCO_wdt", "/usr/sbin/wdmd"])).code === 0) return; // it needs no other
+      await must(two, "cd /sys/class/watchdog; mkdir watchdog1; echo lab >watchdog1/identity");
+      assert.match(await must(two, join), /gets another watchdog[^]*keeps iTCO_wdt until the next boot/);
+      await must(two, "grep -q 'wdmd -w ' /etc/systemd/system/wdmd.service.d/virtxd.conf");
+    },
+  );
+
   await step("all of it is back after a power cut", async () => {
     await two.crash();
     await lab.lab.boot(two);

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { usesWatchdog } from "../../../../lease/watchdog.ts";
+import { watchdogDelayS } from "../../../../lease/watchdog.ts";
 import type { Found, StoredHaRecord } from "../../../../registry/ha_records.ts";
 import { unfitness } from "../observe/fitness.ts";
 import type { ObservedState } from "../observe/observer.ts";
@@ -21,8 +21,8 @@ export class Upkeep {
     string,
     { readonly generation: number; readonly xml?: string; readonly at: number }
   >();
-  /** Whether sanlock has a watchdog. That can only change with a new generation in the lockspace. */
-  #watchdog: { readonly generation: number; readonly has: boolean } | undefined;
+  /** How long the watchdog takes. That can only change with a new generation in the lockspace. */
+  #watchdog: { readonly generation: number; readonly delayS: number | undefined } | undefined;
 
   constructor(parts: HaParts, executor: Executor) {
     this.#o = parts;
@@ -77,15 +77,15 @@ export class Upkeep {
     generation: number,
   ): Promise<boolean> {
     const { records } = this.#o;
-    const hasWatchdog = async () => {
+    const resetDelayS = async () => {
       if (this.#watchdog?.generation !== generation) {
-        this.#watchdog = { generation, has: await usesWatchdog() };
+        this.#watchdog = { generation, delayS: await watchdogDelayS() };
       }
-      return this.#watchdog.has;
+      return this.#watchdog.delayS;
     };
     const reasons = domain.xml === ""
       ? messageAt(record, "unfit")
-      : joined(await unfitness(this.#o, domain, record.policy, { hasWatchdog, wasFit: !record.unfit }), "; ");
+      : joined(await unfitness(this.#o, domain, record.policy, { resetDelayS, wasFit: !record.unfit }), "; ");
     const unfit = reasons.text || undefined;
     if (unfit === record.unfit && !records.needsSigning(seen)) return false;
     const unfit_fields = reasons.commands.length > 0 ? reasons.fields : undefined;

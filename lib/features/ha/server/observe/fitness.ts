@@ -4,7 +4,7 @@ import { needsInXml, platformNeedsInXml } from "../../../../domain_xml/checks/ne
 import { parsePlatform } from "../../../../domain_xml/platform.ts";
 import { showDomain } from "../../../../domain_xml/show.ts";
 import { localVariables } from "../../../../domain_xml/copies/variables.ts";
-import { usesWatchdog } from "../../../../lease/watchdog.ts";
+import { watchdogDelayS, whyNoResetInTime } from "../../../../lease/watchdog.ts";
 import { diskRef } from "../../../../model/storage/disk_ref.ts";
 import { NetType } from "../../../../model/enums.ts";
 import { errorMessage, VirtxError } from "../../../../model/error.ts";
@@ -30,14 +30,16 @@ export async function unfitness(
   parts: HaParts,
   { uuid, xml }: { readonly uuid: string; readonly xml: string },
   policy: OwnerPolicy,
-  { hasWatchdog = usesWatchdog, wasFit = false } = {},
+  { resetDelayS = watchdogDelayS, wasFit = false } = {},
 ): Promise<MessageLike[]> {
   if (policy.class === "home") return [];
   const here = msg`host ${hostName(parts, parts.self)}`;
   const reasons: MessageLike[] = [];
-  if (!policy.acceptsNoWatchdog && !await hasWatchdog()) {
+  const noReset = !policy.acceptsNoWatchdog &&
+    whyNoResetInTime(await resetDelayS(), parts.storage.leases.member?.timing.fireTimeoutS);
+  if (noReset) {
     reasons.push(
-      msg`sanlock on ${here} has no watchdog, so the VM could run twice if sanlock is killed (set one up,
+      msg`sanlock on ${here} ${safe(noReset)}, so the VM could run twice if sanlock is killed (set one up,
         see virtxd doctor, or pass --accept-no-watchdog)`,
     );
   }

@@ -2,7 +2,7 @@
 import { ifReadable } from "../../../../domain_xml/xml/if_readable.ts";
 import { parsePlatform } from "../../../../domain_xml/platform.ts";
 import { showDomain } from "../../../../domain_xml/show.ts";
-import { usesWatchdog } from "../../../../lease/watchdog.ts";
+import { watchdogDelayS, whyNoResetInTime } from "../../../../lease/watchdog.ts";
 import type { HostSettings } from "../../../../model/cluster/host_settings.ts";
 import type { MigrationVerdict } from "../../../../model/vm.ts";
 import type { PlacementVm } from "../../../../placement/facts.ts";
@@ -46,12 +46,9 @@ export class Placers {
       arch: parsePlatform(xml).arch,
     }));
     const isGuest = record.host !== self && xml !== undefined && vm !== undefined;
-    const isUnsafe = isGuest && !record.policy.acceptsNoWatchdog && !await usesWatchdog();
-    const lacks = isUnsafe
-      ? "it has no watchdog"
-      : isGuest
-      ? await lacking(this.#o, { uuid, xml })
-      : undefined;
+    const noReset = isGuest && !record.policy.acceptsNoWatchdog &&
+      whyNoResetInTime(await watchdogDelayS(), this.#o.storage.leases.member?.timing.fireTimeoutS);
+    const lacks = noReset ? `it ${noReset}` : isGuest ? await lacking(this.#o, { uuid, xml }) : undefined;
     this.#needs.set(uuid, { vm, lacks, at: performance.now() });
   }
 
