@@ -7,7 +7,7 @@ import { runInForeground } from "../posix/foreground.ts";
 const WDMD = "/usr/sbin/wdmd";
 /** A link to the device that wdmd tries first. Without it, wdmd takes the first one that works. */
 const CHOSEN = "/run/wdmd-watchdog";
-/** Only a wdmd that halves the timeout for this driver has its name. Unlike a version, that shows backports. */
+/** Only a wdmd that halves the timeout for this driver contains its name, whatever its version. */
 const KNOWS_ITCO = `grep -qs ${ITCO} ${WDMD}`;
 const LOAD_SOFTDOG = "/sbin/modprobe softdog 2>/dev/null";
 
@@ -46,7 +46,7 @@ export async function chooseWatchdog(): Promise<{ readonly avoidsItco: boolean }
   throw new VirtxError(
     "unavailable",
     `With this wdmd, the watchdog ${ITCO} resets a host too late for leases, and modprobe softdog fails. ` +
-      "Install sanlock 3.9.5 or later, load the driver of another watchdog, or repeat this with --no-watchdog",
+      "Install sanlock 3.9.5 or later, load another watchdog's driver, or repeat this with --no-watchdog",
   );
 }
 
