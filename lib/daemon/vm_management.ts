@@ -16,6 +16,8 @@ import { diskRecords, lastOwnerRecords, vmOwnerRecords, vmRecords } from "../reg
 import { platformRecords } from "../registry/platform_record.ts";
 import { Registry } from "../registry/registry.ts";
 import { SecretDefinitions } from "../registry/secret_definitions.ts";
+import { RunningLists } from "../registry/running_lists.ts";
+import { listRunningGuests } from "../vm/leases/running_guests.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
 import { systemTimers } from "../std/timers.ts";
 import { DeletedVms } from "../vm/changes/deleted_vms.ts";
@@ -151,6 +153,7 @@ export async function openVms(
     }),
   );
   await ends.start();
+  held.use(listRunningGuests({ monitor, storage, lists: new RunningLists(tree), log }));
   const vms: VmService = held.use(
     createVmService({
       track: (op, vm, work) => operations.run(unasked(op, vm), work).done,
@@ -176,6 +179,10 @@ export async function openVms(
       baseRecords: bases,
       lunRecords: lunRecords(tree),
       haRecords,
+      hasOlderHosts: () =>
+        Iterator.from(cluster.hosts()).some(({ peer }) =>
+          peer.uuid !== hostUuid && !peer.capabilities.has("optional_leases")
+        ),
       savedAssociations: new SavedAssociations(parts.kinds.of(SAVED_ASSOCIATIONS)),
       wipesLuns: context.config.wipeLuns,
       signs: new SignsOfLife(tree),

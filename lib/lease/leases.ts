@@ -282,6 +282,11 @@ export class Leases implements Disposable {
     else await this.underLease([key], () => this.#directory.remove(key));
   }
 
+  /** Whether any host has ever used leases on this storage. */
+  async hasLockspace(): Promise<boolean> {
+    return await this.#directory.hasLockspace();
+  }
+
   async exists(key: string): Promise<boolean> {
     return await this.#directory.has(key);
   }

@@ -13,7 +13,7 @@ export const GUEST_LEASES_MAX = 8;
 /** The UDP port on which hosts promise each other to wait during an outage of the storage. */
 export const HOLD_PORT = 8443;
 
-/** The custom field by which a VM does without leases: `no`. */
+/** The custom field by which a VM asks for leases, `yes`, or declines them, `no`. See GuestLeases. */
 export const LEASE_FIELD = "virtx.lease";
 
 /** The values of the setting `leases`. */

@@ -18,7 +18,7 @@ const LostVm = z.object({
   name: z.string(),
   /** The name of its old host. */
   host: z.string(),
-  /** Whether it held its lease, or should have run by high availability. */
+  /** Whether it held its lease, was listed as running, or should have run by high availability. */
   ran: z.boolean(),
   /** Its policy of high availability, if it had that. */
   policy: z.object({

@@ -5,6 +5,7 @@ import type { Tree } from "../posix/tree.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { HA_RECORDS } from "../registry/ha_records.ts";
 import { machineRecords } from "../registry/machine_record.ts";
+import { RunningLists } from "../registry/running_lists.ts";
 import { SignsOfLife } from "../registry/signs_of_life.ts";
 import { MARK_PATH } from "../setup/cluster_mark.ts";
 import { LOCKSPACE_PATH } from "../setup/sanlock_daemon.ts";
@@ -25,6 +26,7 @@ export async function prepareStorage(tree: Tree, { hosts }: RecoveryPlan, leases
   for (const { uuid } of hosts) {
     if (isLockspaceLost) await tree.files.unlink(tree.at(`xml/${uuid}/lockid`));
     await new SignsOfLife(tree).forget(uuid);
+    await new RunningLists(tree).write(uuid, []);
     await machineRecords({ tree, log: silentLogger }).remove(uuid);
   }
   await tree.files.unlink(MARK_PATH);

@@ -11,6 +11,7 @@ import type { Tree } from "../posix/tree.ts";
 import { HaRecords } from "../registry/ha_records.ts";
 import { hostRecords } from "../registry/host_record.ts";
 import { Registry } from "../registry/registry.ts";
+import { RunningLists } from "../registry/running_lists.ts";
 import { disksOf } from "../vm/ownership/registered_disks.ts";
 import type { LostVm, RecoveryPlan } from "./plan.ts";
 import { byName } from "../std/by_name.ts";
@@ -51,19 +52,23 @@ export async function survey(tree: Tree, self: string, earlier: RecoveryPlan | u
     const hostName = record?.value?.def.name ?? host;
     hosts.push({ uuid: host, name: hostName });
     unfinished += await unfinishedOf(tree, host);
+    const running = new Set(await unlessDamaged(new RunningLists(tree).read(host)));
     for (const uuid of registered) {
       const xml = await registry.of(host).skim(uuid) ?? "";
       const stored = protections.get(uuid)?.value;
       const protection = stored?.isDisabled ? undefined : stored;
       const holder = await unlessDamaged(leases.holder(vmLeaseKey(uuid)));
       const before = earlier?.vms.find((vm) => vm.uuid === uuid);
+      const disks = await disksIn(tree, xml);
+      // A VM whose disks were on its host is listed, too, and cannot start here.
+      const hadGuest = (!!holder && mayHold(holder)) || (running.has(uuid) && disks.notes.length === 0);
       vms.set(uuid, {
         uuid,
         name: ifReadable(() => parseSummary(xml).name) ?? uuid,
         host: hostName,
-        ran: before?.ran || (protection ? protection.desired === "running" : !!holder && mayHold(holder)),
+        ran: before?.ran || (protection ? protection.desired === "running" : hadGuest),
         policy: protection?.policy ?? before?.policy,
-        ...await disksIn(tree, xml),
+        ...disks,
       });
     }
   }

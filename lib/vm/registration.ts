@@ -23,6 +23,8 @@ import type { VmWork } from "./changes/work.ts";
 import type { OperationControl } from "./operations/operation_handle.ts";
 import type { LunGuests } from "./ownership/lun_guests.ts";
 import { whyLocksMiss } from "./leases/lease_plan.ts";
+import { requireUnlocked } from "./leases/take_over.ts";
+import { onStorage } from "../posix/storage_error.ts";
 import { isGuarded } from "../domain_xml/devices/leases.ts";
 import { disksOf } from "./ownership/registered_disks.ts";
 import type { RemoteVms } from "./ownership/remote_vms.ts";
@@ -33,7 +35,7 @@ import { hardwareNeedsInXml } from "../domain_xml/checks/hardware_needs.ts";
 export interface RegistrationOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
-  readonly storage: Pick<Storage, "arriving" | "pools" | "tpm">;
+  readonly storage: Pick<Storage, "arriving" | "leases" | "paths" | "pools" | "tpm">;
   readonly registry: Registry;
   readonly vmRecords: VmRecords;
   readonly vms: LocalVms;
@@ -72,12 +74,13 @@ export class Registration {
       if (xml !== undefined) {
         await this.#requireNoLunGuest(uuid, xml, []);
         const wasElsewhere = !await holders.holds(uuid);
+        if (!isFailover) await this.#requireUnlocked(uuid, xml);
         await holders.insist(uuid, "register");
         if (wasElsewhere && !await hypervisor.isActive(uuid)) {
           await this.#o.storage.tpm.fetch(tpmOf(uuid, xml), "arriving");
         }
         await this.#acceptCopies(uuid, xml, control);
-        if (wasElsewhere && !isGuarded(xml)) await this.#warnOfMissedLocks(xml, control);
+        for (const missed of wasElsewhere ? await this.#missedLocks({ xml }) : []) control?.warn(missed);
         await registry.write(uuid, xml);
         for (const clash of isFailover ? [] : await this.#clashes(uuid, xml)) control?.warn(clash);
         log.info("registry refreshed from libvirt", { vm: uuid });
@@ -85,6 +88,7 @@ export class Registration {
       }
       const chosen = await this.#takeOver(uuid);
       const warnings = [...await this.#leftBehind(chosen)];
+      if (!isFailover) warnings.push(...await this.#missedLocks(chosen));
       await vms.refresh(uuid);
       if (chosen.host !== monitor.uuid) await this.#moveHere(chosen);
       if (!isFailover) warnings.push(...await this.#clashes(uuid, chosen.xml));
@@ -107,12 +111,13 @@ export class Registration {
       const xml = await hypervisor.definition(uuid).catch(ignoreNotFound);
       if (xml !== undefined) {
         await this.#requireNoLunGuest(uuid, xml, []);
+        await this.#requireUnlocked(uuid, xml);
         await holders.insist(uuid, "register", undefined, DRY_RUN);
         return (await this.#clashes(uuid, xml)).join("; ") || undefined;
       }
       const chosen = await this.#takeOver(uuid, DRY_RUN);
-      return [...await this.#leftBehind(chosen), ...await this.#clashes(uuid, chosen.xml)].join("; ") ||
-        undefined;
+      const warnings = [...await this.#leftBehind(chosen), ...await this.#missedLocks(chosen)];
+      return [...warnings, ...await this.#clashes(uuid, chosen.xml)].join("; ") || undefined;
     }, DRY_RUN);
   }
 
@@ -213,12 +218,28 @@ export class Registration {
   }
 
   /** Without a lease, only file locks would stop a second guest. A refusal would strand the VM's disks. */
-  async #warnOfMissedLocks(xml: string, control: OperationControl | undefined): Promise<void> {
+  async #missedLocks(
+    { xml, host }: { readonly xml: string; readonly host?: string },
+  ): Promise<readonly string[]> {
+    if (isGuarded(xml) || host === this.#o.monitor.uuid) return [];
     const reason = await whyLocksMiss(xml, this.#o.storage.pools).catch(
       unlessDefect(this.#o.log, "cannot read the failed checks of pools"),
     );
-    if (reason !== undefined) {
-      control?.warn(msg`${reason}; before you start the VM, make sure that its old host is off`);
+    return reason === undefined
+      ? []
+      : [`${reason}; before you start the VM, make sure that its old host is off`];
+  }
+
+  /** Like a takeover, for a VM of another host of which this one has a definition, too. */
+  async #requireUnlocked(uuid: string, xml: string): Promise<void> {
+    const { hypervisor, monitor, storage, vmRecords, vms, holders } = this.#o;
+    const holder = (await vmRecords.read(uuid))?.value?.host;
+    if (holder === undefined || holder === monitor.uuid || await hypervisor.isActive(uuid)) return;
+    try {
+      await onStorage(msg`Cannot ${vms.what(uuid, "register")}`, () => requireUnlocked(storage, uuid, xml));
+    } catch (error) {
+      await holders.insist(uuid, "register", undefined, DRY_RUN); // it names the host, if that answers
+      throw error;
     }
   }
 

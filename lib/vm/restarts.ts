@@ -5,12 +5,14 @@ import type { HostMonitor } from "../host/monitor.ts";
 import { DomainState } from "../libvirt/bindings/constants.ts";
 import type { Hypervisor } from "../libvirt/hypervisor.ts";
 import { ignoreNotFound } from "../libvirt/ignore_not_found.ts";
+import { OFF } from "../model/cluster/desired_state.ts";
 import type { Mode } from "../model/dry_run.ts";
 import { MigrationState, MigrationType, Runstate } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
-import { msg } from "../model/message.ts";
+import { type Message, msg } from "../model/message.ts";
 import type { Guard } from "../model/lease.ts";
 import type { MigrationVerdict } from "../model/vm.ts";
+import { onStorage } from "../posix/storage_error.ts";
 import type { MigrationRecords } from "../registry/migration_record.ts";
 import type { VmRecords } from "../registry/ownership.ts";
 import type { Registry } from "../registry/registry.ts";
@@ -38,7 +40,7 @@ export interface RestartsOptions {
   readonly vms: LocalVms;
   readonly work: VmWork;
   readonly holders: VmHolders;
-  readonly guestLeases: Pick<GuestLeases, "guardOf">;
+  readonly guestLeases: Pick<GuestLeases, "guardOf" | "add">;
   readonly guests: Pick<Guests, "boot" | "shutdown">;
   readonly registration: Pick<Registration, "register">;
   readonly planner: Pick<MigrationPlanner, "verdicts">;
@@ -97,6 +99,27 @@ export class Restarts {
   async guardOf(vm: string): Promise<Guard | undefined> {
     const domain = this.#o.monitor.domain(vm);
     return domain && await this.#o.guestLeases.guardOf(domain);
+  }
+
+  /** See {@link GuestLeases.add}. It does nothing if the guest has ended meanwhile. */
+  async addLeases(vm: string, verb: string, mode: Mode = {}): Promise<Message | undefined> {
+    const { hypervisor, monitor, registry, vms, work, departures, guestLeases } = this.#o;
+    const cannot = msg`Cannot ${vms.what(vm, verb)}`;
+    return await work.onStorage(vm, verb, async () => {
+      const domain = await monitor.refresh(vm);
+      if (domain?.xml === undefined || domain.arriving || departures.isUnderWay(vm)) {
+        throw new VirtxError("vm_busy", msg`${cannot}: it is migrating; try again afterwards`);
+      }
+      if (OFF.includes(domain.runstate)) return undefined;
+      if (!await hypervisor.isPersistent(vm)) {
+        throw new VirtxError("conflict", msg`${cannot}: it is a transient domain`);
+      }
+      const defined = { ...domain, xml: domain.xml };
+      const obstacle = await onStorage(cannot, () => guestLeases.add(defined, mode));
+      // A host that takes the VM over reads its definition from there.
+      if (obstacle === undefined && !mode.isDryRun) await registry.write(vm, await hypervisor.definition(vm));
+      return obstacle;
+    }, { isDryRun: mode.isDryRun });
   }
 
   /** Asks other hosts whether they could start the VM from its definition. */

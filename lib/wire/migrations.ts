@@ -72,6 +72,8 @@ const TargetCheckSchema = z.object({
   nics: z.array(ManagedNicSchema).max(ITEMS_MAX).optional(),
   /** Whether it is guarded by leases. */
   leases: z.literal(true).optional(),
+  /** The files of a guest that has no leases only because their locks work on the source. */
+  lockedFiles: z.array(z.string()).max(ITEMS_MAX).readonly().optional(),
   /** See model/definition/needs.ts. */
   needs: z.array(z.string().max(NEED_MAX)).max(NEEDS_MAX).optional(),
   /** The platform needs of its definition that no other field tells. */

@@ -21,7 +21,7 @@ const bench: Bench = async ({ skip }) => {
   await using cluster = await LabCluster.start(lab);
   await untilJoined(cluster);
   const desk = await CliHost.set(cluster), { pid } = cluster.daemon(2).process;
-  const uuid = (await desk.must(`${CREATE} leased --start`)).trim();
+  const uuid = (await desk.must(`${CREATE} leased --lease yes --start`)).trim();
   const rows: BenchRow[] = [
     atMost("snapshot delete under leases, guest paused", await snapshotPauseMs(desk, uuid), "ms", 100),
   ];

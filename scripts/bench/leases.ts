@@ -2,6 +2,7 @@
 import { LabCluster } from "../../tests/lab/support/lab_cluster.ts";
 import { untilJoined } from "../../tests/lab/support/leased_lab.ts";
 import { Traveller } from "../../tests/lab/support/migration_cluster.ts";
+import { LEASED } from "../../tests/support/vmdef_examples.ts";
 import { TestLab } from "../../tests/lab/support/test_lab.ts";
 import type { Bench, BenchRow } from "./row.ts";
 import { percentile } from "./support/stall.ts";
@@ -41,7 +42,7 @@ const bench: Bench = async ({ skip }) => {
 export default bench;
 
 async function startTwice(cluster: LabCluster, name: string, starts: Starts): Promise<void> {
-  const vm = await Traveller.idle(cluster, name);
+  const vm = await Traveller.idle(cluster, name, LEASED);
   for (const times of [starts.first, starts.later]) {
     const began = performance.now();
     await vm.start();

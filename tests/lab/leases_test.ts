@@ -7,7 +7,7 @@ import { partition } from "../../scripts/lab/faults/packets.ts";
 import { startLibvirtd } from "../../scripts/lab/services.ts";
 import { until } from "../../scripts/lab/until.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { disk, LEASED, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { CliHost } from "./support/cli_host.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { defineOnLun, heldLeases, untilHeld, untilJoined } from "./support/leased_lab.ts";
@@ -32,7 +32,7 @@ Deno.test("guests run under leases of sanlock", async (t) => {
   const end = (n: number, vm: string) =>
     cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
   const leaseFiles = async () => (await one.exec(["ls", "/vms/lock"])).trim().split("\n").sort();
-  const web = await Traveller.idle(cluster, "web");
+  const web = await Traveller.idle(cluster, "web", LEASED);
   const step = dependentSteps(t);
   const keys = [web.vm, leaseKey("/vms/ds/web.qcow2") ?? ""];
 
@@ -90,15 +90,56 @@ Deno.test("guests run under leases of sanlock", async (t) => {
     await untilHeld(two, keys);
   });
 
-  await step("a cold migration keeps them in the definition, and a deletion removes them", async () => {
-    await end(2, web.vm);
-    await cluster.agreed();
-    await web.begin(1, { migration_type: MigrationType.cold });
+  await step(
+    "a VM on files loses them at its next start by default, and its locks refuse a take-over",
+    async () => {
+      const cli = await CliHost.set(cluster, 2);
+      await cli.must("virtx vm update web --remove-custom virtx.lease");
+      await untilHeld(two, keys);
+      await end(2, web.vm);
+      await boot(2, web.vm);
+      assert.deepEqual(await heldLeases(two), []);
+      assert.deepEqual(await leaseFiles(), ["__VIRTX__DISKS__", "timing.json"]);
+      await cli.shows(`cat /vms/.virtxd/running/${cluster.uuid(2)}`, new RegExp(web.vm));
+      {
+        await using _cut = await partition([one], [two]);
+        const isLost = async () => await cluster.cstate(1, 2) === HostState.failed || undefined;
+        await until("virt1 to miss virt2", isLost, 120_000);
+        await assert.rejects(
+          cluster.daemon(1).json("PUT", `/vms/${web.vm}/register`, { host: cluster.uuid(1) }),
+          {
+            code: "disk_in_use",
+            message: /it may be running: "\/vms\/ds\/web.qcow2" is locked/,
+          },
+        );
+      }
+      await cluster.complete(120_000);
+    },
+  );
+
+  await step("leases that HA gives to a running guest outlast a pause and a migration", async () => {
+    await cluster.daemon(2).json("PUT", `/vms/${web.vm}/ha`, { nowatchdog: true, class: "home" });
+    assert.deepEqual(await heldLeases(two), keys.toSorted());
+    await cluster.daemon(2).json("DELETE", `/vms/${web.vm}/ha`);
+    await cluster.daemon(2).json("POST", `/vms/${web.vm}/runstate/pause`);
+    await untilHeld(two, []);
+    await cluster.daemon(2).json("DELETE", `/vms/${web.vm}/runstate/pause`);
+    await untilHeld(two, keys);
+    await web.begin(1);
     assert.equal((await web.ended()).state, MigrationState.completed);
-    assert.equal((await one.exec(["virsh", "dumpxml", web.vm])).match(/<lease>/g)?.length, 2);
-    await cluster.daemon(1).json("DELETE", `/vms/${web.vm}`, { deletestorage: true });
+    await untilHeld(one, keys);
+    await untilHeld(two, []);
+  });
+
+  await step("a cold migration keeps them in the definition, and a deletion removes them", async () => {
+    await end(1, web.vm);
+    await cluster.agreed();
+    await web.begin(2, { migration_type: MigrationType.cold });
+    assert.equal((await web.ended()).state, MigrationState.completed);
+    assert.equal((await two.exec(["virsh", "dumpxml", web.vm])).match(/<lease>/g)?.length, 2);
+    await cluster.daemon(2).json("DELETE", `/vms/${web.vm}`, { deletestorage: true });
     assert.deepEqual(await leaseFiles(), ["__VIRTX__DISKS__", "timing.json"]);
-    await untilHeld(one, []);
+    await untilHeld(two, []);
   });
 
   await step("a LUN needs no named host, and is wiped under its lease", async () => {
@@ -181,7 +222,7 @@ Deno.test("guests run under leases of sanlock", async (t) => {
 
   await step("a VM with leases does not migrate to a host without", async () => {
     const osdisk = disk("/vms/ds/db.qcow2", { man: 1, prov: 1, size: 8 });
-    const body = { vmdef: { ...SMALL_VMDEF, name: "db", osdisk }, host: cluster.uuid(2) };
+    const body = { vmdef: { ...SMALL_VMDEF, ...LEASED, name: "db", osdisk }, host: cluster.uuid(2) };
     const vm = await cluster.daemon(2).json<string>("POST", "/vms", body);
     await boot(2, vm);
     await cluster.agreed();

@@ -4,11 +4,12 @@ import { LOCKSPACE } from "../../lib/model/lease.ts";
 import { imageKey } from "../../lib/model/storage/lease_key.ts";
 import type { Vm } from "../../lib/model/vm.ts";
 import { kill } from "../../scripts/lab/faults/processes.ts";
+import { untilShown } from "./support/ha_status.ts";
 import { LabCluster } from "./support/lab_cluster.ts";
 import { untilHeld, untilJoined } from "./support/leased_lab.ts";
 import { Lun } from "./support/lun.ts";
 import { TestLab } from "./support/test_lab.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { disk, LEASED, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 
 const PATH = "/dev/mapper/data";
 const LUN_KEY = "3600140500000000000000000000000c4";
@@ -33,6 +34,7 @@ Deno.test("the leases of guests that are paused or off", async (t) => {
   };
   const onFile = (name: string) => ({
     ...SMALL_VMDEF,
+    ...LEASED,
     name,
     osdisk: disk(`/vms/ds/${name}.qcow2`, { man: 1, prov: 1, size: 8 }),
   });
@@ -72,6 +74,10 @@ Deno.test("the leases of guests that are paused or off", async (t) => {
     assert.equal(await guard(vm), "lease");
     await host.exec(["rm", "-r", `/vms/lock/${vm}`]);
     assert.equal(await guard(vm), "lost");
+    await api().json("PUT", `/vms/${vm}/ha`, { class: "home" });
+    await untilShown(cluster, 1, vm, { state: "unprotected" });
+    assert.equal(await guard(vm), "lost");
+    await api().json("DELETE", `/vms/${vm}/ha`);
   });
 
   // sanlock leaves the lockspace like this if the storage is away for long. It spares guests without leases.

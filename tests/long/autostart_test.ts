@@ -7,6 +7,7 @@ import { ageRecords } from "../lab/support/age_records.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { Traveller } from "../lab/support/migration_cluster.ts";
+import { LEASED } from "../support/vmdef_examples.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 
@@ -19,10 +20,11 @@ Deno.test("VMs with leases that are marked for it start once with their host", a
   const one = lab.host(1);
   const step = dependentSteps(t);
   const leased = async (name: string, isMarked: boolean) => {
-    const traveller = await Traveller.idle(cluster, name);
+    // The mark is reason enough for a lease.
+    const traveller = await Traveller.idle(cluster, name, isMarked ? {} : LEASED);
+    if (isMarked) await one.exec(["virsh", "autostart", traveller.vm]);
     await traveller.start();
     await traveller.powerOff();
-    if (isMarked) await one.exec(["virsh", "autostart", traveller.vm]);
     return traveller;
   };
   const [web, taken, deleted] = [

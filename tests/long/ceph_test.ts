@@ -5,7 +5,7 @@ import { Ceph, DATA_POOL, RBD } from "../../scripts/lab/ceph.ts";
 import { CephDesk } from "../lab/support/ceph_desk.ts";
 import { eventually } from "../lab/support/ha_status.ts";
 import { LabCluster } from "../lab/support/lab_cluster.ts";
-import { untilJoined } from "../lab/support/leased_lab.ts";
+import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 
 Deno.test("disks on Ceph", async (t) => {
@@ -88,6 +88,19 @@ Deno.test("disks on Ceph", async (t) => {
     );
     await virtx("vm create --name child --template golden --linked --pool vms");
     for (const image of ["moved", "hot.disk0", "twin.disk0", "child.disk0"]) await desk.has(image, 3);
+  });
+
+  await t.step("a guest on files takes its lease before it gets a volume, or moves to one", async () => {
+    const create =
+      "vm create --name late --host virt1 --cpu-model maximum --memory 64MiB --disk size=4MiB -q";
+    for (const change of ["update late --disk size=4MiB,pool=vms", "move-disk late disk0.qcow2 vms"]) {
+      const vm = (await virtx(`${create} --start`)).trim();
+      assert.ok(!(await heldLeases(lab.host(1))).includes(vm));
+      await virtx(`vm ${change}`);
+      assert.ok((await heldLeases(lab.host(1))).includes(vm), change);
+      assert.match(await virtx("vm get late"), /^Locking:? +lease$/m);
+      await virtx("vm kill late --yes", "vm delete late --storage --now --yes");
+    }
   });
 
   await t.step("snapshots and backups have files and volumes together", async () => {

@@ -14,7 +14,7 @@ ssh-keygen -q -t ed25519 -N '' -f key
 echo "<domain type='qemu'><name>old</name><memory>65536</memory><os><type>hvm</type></os></domain>" > old.xml
 virtx token create me --role admin 2>&1 > token | sed -n 's/.*--fingerprint //p' > fingerprint
 virtx vm create --name web1 --host virt1 --cpu-model maximum --memory 384MiB --net bridge=br0 \\
-  --disk path=/vms/ds/web1.qcow2,man=managed --start
+  --disk path=/vms/ds/web1.qcow2,man=managed --lease yes --start
 `;
 
 // The formats share all but their last step, which the unit test checks for both.

@@ -33,7 +33,7 @@ Deno.test("the move of a disk loses no write of its guest", async (t) => {
   await untilJoined(cluster);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   let path = "/vms/ds/web1/first.raw";
-  await using guest = await ServingGuest.start(one, `--disk ${path},size=8MiB`);
+  await using guest = await ServingGuest.start(one, `--disk ${path},size=8MiB --lease yes`);
 
   const restart = async () => {
     await cluster.killDaemon(1);

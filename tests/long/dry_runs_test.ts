@@ -12,7 +12,7 @@ import { TestLab } from "../lab/support/test_lab.ts";
 import { BMC_PASSWORD, BMC_USER, emptyMachine, RedfishBmc } from "../support/bmc.ts";
 import { dependentSteps } from "../support/dependent_steps.ts";
 import { differenceOf, dryRunRoutes, findingsIn } from "../support/dry_run_comparison.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { disk, LEASED, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { HostState } from "./support/host_state.ts";
 
 Deno.test("a dry run changes nothing, and is refused like its change", async (t) => {
@@ -99,7 +99,7 @@ Deno.test("a dry run changes nothing, and is refused like its change", async (t)
   }
 
   const thin = { man: DiskManagement.managed, prov: DiskProvisioning.thin, size: 8 };
-  const vmdef = { ...SMALL_VMDEF, osdisk: disk("/vms/ds/small.qcow2", thin) };
+  const vmdef = { ...SMALL_VMDEF, ...LEASED, osdisk: disk("/vms/ds/small.qcow2", thin) };
   const uuid = await cluster.daemon(1).json<string>("POST", "/vms", { vmdef, host: one });
   const vm = `/vms/${uuid}`;
   await cluster.agreed();

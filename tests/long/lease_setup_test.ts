@@ -76,7 +76,7 @@ Deno.test("init and join set sanlock up, the doctor checks it, and leave undoes 
     await must(two, join);
     await must(
       two,
-      "virtx vm create --name db --cpu-model maximum --memory 64MiB --disk size=8MiB --host virt2",
+      "virtx vm create db --cpu-model maximum --memory 64MiB --disk size=8MiB --host virt2 --lease yes",
     );
     await must(two, "virtx vm start db");
     assert.equal((await heldLeases(two)).length, 2);
@@ -99,7 +99,7 @@ Deno.test("init and join set sanlock up, the doctor checks it, and leave undoes 
         await refusal(two, "virtx ha enable db"),
         /has a watchdog that takes 120 s instead of 60 s/,
       );
-      if ((await two.run(["grep", "-q", "iTCO_wdt", "/usr/sbin/wdmd"])).code === 0) return; // it needs no other
+      if ((await two.run(["grep", "-q", "iTCO_wdt", "/usr/sbin/wdmd"])).code === 0) return; // it is newer
       await must(two, "cd /sys/class/watchdog; mkdir watchdog1; echo lab >watchdog1/identity");
       assert.match(await must(two, join), /gets another watchdog[^]*keeps iTCO_wdt until the next boot/);
       await must(two, "grep -q 'wdmd -w ' /etc/systemd/system/wdmd.service.d/virtxd.conf");

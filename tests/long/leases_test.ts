@@ -12,7 +12,7 @@ import { untilHeld, untilJoined } from "../lab/support/leased_lab.ts";
 import { Traveller } from "../lab/support/migration_cluster.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { Victim } from "../lab/support/victim.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { disk, LEASED, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 
 /** A host fails after 24 s, and is dead after 84 s. */
 const FAST = { args: ["--lease-io-timeout", "3"] };
@@ -23,7 +23,10 @@ Deno.test("the leases of a host that has lost its power expire, or an administra
   await using cluster = await LabCluster.start(lab, FAST);
   const cli = await CliHost.set(cluster, 2);
   await untilJoined(cluster);
-  const [web, db] = [await Traveller.idle(cluster, "web"), await Traveller.idle(cluster, "db")];
+  const [web, db] = [
+    await Traveller.idle(cluster, "web", LEASED),
+    await Traveller.idle(cluster, "db", LEASED),
+  ];
   const api = cluster.daemon(2);
   const register = ({ vm }: Traveller) => api.json("PUT", `/vms/${vm}/register`, { host: cluster.uuid(2) });
   const untilHolderIs = (state: string) =>
@@ -126,7 +129,12 @@ Deno.test("virtxd may be killed at each step with leases", async (t) => {
   for (const [at, point] of starting.entries()) {
     await t.step(`a start at ${point}, and a deletion at ${deleting[at]}`, async () => {
       const path = `/vms/ds/vm${at}.qcow2`;
-      const vmdef = { ...SMALL_VMDEF, name: `vm${at}`, osdisk: disk(path, { man: 1, prov: 1, size: 8 }) };
+      const vmdef = {
+        ...SMALL_VMDEF,
+        ...LEASED,
+        name: `vm${at}`,
+        osdisk: disk(path, { man: 1, prov: 1, size: 8 }),
+      };
       const vm = await victim.daemon.json<string>("POST", "/vms", { vmdef, host: "" });
       const keys = [vm, leaseKey(path) ?? ""];
       await victim.killAt(point, (daemon) => daemon.json("POST", `/vms/${vm}/runstate/boot`));

@@ -27,7 +27,7 @@ Deno.test("a guest with leases is changed while it runs", async (t) => {
   await using cluster = await LabCluster.start(lab, HALTABLE);
   await untilJoined(cluster);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  await using guest = await ServingGuest.start(one, `${EDITABLE} --firmware ${FIRMWARE}`);
+  await using guest = await ServingGuest.start(one, `${EDITABLE} --firmware ${FIRMWARE} --lease yes`);
   const { uuid } = guest;
   const leases = [uuid, leaseKey("/vms/ds/web1.qcow2"), leaseKey(DATA)].sort();
   /** Kills the daemon of the guest's second host, which has halted. */

@@ -12,7 +12,7 @@ import { LabCluster } from "../lab/support/lab_cluster.ts";
 import { heldLeases, untilJoined } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
 import { WriterDisk } from "../lab/support/writer_guest.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { disk, LEASED, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 import { walkLength } from "../support/walk_length.ts";
 import { boot, end } from "./support/contested_disk.ts";
 import { throttle } from "./support/throttle.ts";
@@ -32,6 +32,7 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     const written = await WriterDisk.install(`${labDirectory(lab.name)}/vms/ds/${name}.raw`);
     const vmdef = {
       ...SMALL_VMDEF,
+      ...name !== "free" && LEASED,
       name,
       memory: { total: 64, hp: false },
       osdisk: disk(`/vms/ds/${name}.raw`),
@@ -86,17 +87,16 @@ Deno.test("an outage of /vms costs the least it can", async (t) => {
     },
   );
 
-  await step("--lease no drops the lease at the next start, unless the VM has HA", async () => {
+  await step("a VM with HA gets a lease despite --lease no, and by default loses it with HA", async () => {
     const enable = "virtx ha enable free --class home --accept-no-watchdog";
     assert.match((await here.sh("virtx vm update free --custom virtx.lease=off")).stderr, /yes or no/);
     await here.must(`virtx vm update free --lease no && ${enable}`);
     assert.match(await here.must("virtx vm start free 2>&1"), /despite --lease no: it has high availability/);
     assert.deepEqual(await heldLeases(lab.host(1)), [free.uuid]);
     await end(cluster, 1, free.uuid);
-    await here.must("virtx ha disable free");
+    await here.must("virtx ha disable free && virtx vm update free --remove-custom virtx.lease");
     await free.start();
     assert.deepEqual(await heldLeases(lab.host(1)), []);
-    assert.match((await here.sh(enable)).stderr, /without a lease \(set --lease yes/);
   });
 
   await leased.start();

@@ -44,7 +44,7 @@ Deno.test("the web UI withholds what would be refused, and carries out risky rem
     if (!await cluster.host(2).isUp()) await cluster.boot(2, FAST);
     await cluster.complete();
     await untilJoined(cluster);
-    await cli.must(`${create} virt2 ${name} --start`);
+    await cli.must(`${create} virt2 ${name} --lease yes --start`);
     const uuid = await lab.uuidOf(name);
     await cluster.host(2).crash();
     await eventually("virt2 to fail", async () => await cluster.cstate(1, 2) === HostState.failed);

@@ -9,7 +9,7 @@ import { DiskManagement } from "../../lib/model/enums.ts";
 import { LabDaemon } from "../lab/support/lab_daemon.ts";
 import { untilHeld } from "../lab/support/leased_lab.ts";
 import { TestLab } from "../lab/support/test_lab.ts";
-import { disk, SMALL_VMDEF } from "../support/vmdef_examples.ts";
+import { disk, LEASED, SMALL_VMDEF } from "../support/vmdef_examples.ts";
 
 /** $1 is the host's UUID. It takes the id that virtxd would choose first. */
 const JOIN = `umask 006
@@ -38,6 +38,7 @@ Deno.test("virtxd and hosts of the prototype respect each other's leases", async
     await sh('truncate --size=8M "/vms/ds/$1.raw"', name);
     const vmdef = {
       ...SMALL_VMDEF,
+      ...LEASED,
       name,
       osdisk: disk(`/vms/ds/${name}.raw`, { man: DiskManagement.managed }),
     };

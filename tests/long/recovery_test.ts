@@ -61,6 +61,7 @@ Deno.test("new hosts take over a copy of the storage after the loss of a site", 
         `type='file'><source path='/etc/shadow-'/></serial></devices></domain>" >/tmp/raw.xml; virsh define /tmp/raw.xml`,
     );
     await eventually(old1, "grep -q shadow- /vms/xml/*/*.xml");
+    await eventually(old2, "grep -q $(virsh list --uuid) /vms/.virtxd/running/*");
     const backup = await must(old1, `${PASSPHRASE} virtx cluster backup -`);
     await new1.exec(["tee", "/var/tmp/backup"], { stdin: backup });
     await mustHere(["cp", "-r", storage, copies.at("vms")]);
@@ -103,13 +104,13 @@ Deno.test("new hosts take over a copy of the storage after the loss of a site", 
     assert.equal(await guestsOn(new1, new2), 0);
   });
 
-  await step("--start starts what ran, under leases, and gives high availability back", async () => {
+  await step("--start starts what ran, and gives high availability back with its leases", async () => {
     assert.match(
       await must(new1, "virtxd recover --start"),
       /started +VM db\n +guarded +VM db\n +started +VM web/,
     );
     assert.equal(await guestsOn(new1, new2), 2);
-    assert.equal((await heldLeases(new1)).length + (await heldLeases(new2)).length, 4);
+    assert.equal((await heldLeases(new1)).length + (await heldLeases(new2)).length, 2);
     assert.match(await must(new1, "virtx ha status -o json"), /"priority": 7/);
     assert.match(await refusal(new1, "virtxd recover --start"), /No recovery is in progress/);
   });
@@ -131,7 +132,7 @@ Deno.test("a storage is taken over without a backup of the cluster, and without 
   await must(old, "virtxd init --force --leases");
   await must(
     old,
-    `${CREATE} --name db --host virt1; virtx vm start db; ${CREATE} --name forged --host virt1`,
+    `${CREATE} --name db --host virt1 --lease yes; virtx vm start db; ${CREATE} --name forged --host virt1`,
   );
   await old.crash();
   const serial = "<serial type='file'><source path='/etc/shadow-'/></serial>";

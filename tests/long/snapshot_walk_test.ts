@@ -30,7 +30,7 @@ Deno.test("each revert gives the data of its moment, clones are independent, and
   await untilJoined(cluster);
   await using dryRuns = await DryRunProxy.start(cluster);
   const random = seededRandom(SEED);
-  const vm = await KnownVm.start(cluster, random);
+  const vm = await KnownVm.start(cluster, random, undefined, { more: "--lease yes" });
   const moments = new Map<string, Content>();
   const pick = <T>(among: readonly T[]) => among[Math.floor(random() * among.length)] as T;
   const whileOff = async (task: () => Promise<unknown>) => {
@@ -95,7 +95,7 @@ Deno.test("a Linux guest finds exactly the steps on its disk that have led to it
   await using cluster = await LabCluster.start(lab);
   await using dryRuns = await DryRunProxy.start(cluster);
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
-  await using guest = await ServingGuest.start(one, "--disk size=32MiB");
+  await using guest = await ServingGuest.start(one, "--disk size=32MiB --lease yes");
   const random = seededRandom(SEED);
   const pick = <T>(among: readonly T[]) => among[Math.floor(random() * among.length)] as T;
   /** Step n writes its number to sector n. The guest reads all of them past its cache. */

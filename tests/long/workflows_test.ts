@@ -11,7 +11,7 @@ Deno.test("workflows check first, and act on real guests", async (t) => {
   const [one, two] = [await CliHost.set(cluster, 1), await CliHost.set(cluster, 2)];
   const create = async (name: string, flags = "") => {
     const usual = "--host virt1 --memory 64MiB --disk size=8MiB --start -q";
-    return (await two.must(`virtx vm create --name ${name} ${usual} ${flags}`)).trim();
+    return (await two.must(`virtx vm create --name ${name} ${usual} --lease yes ${flags}`)).trim();
   };
   const guest = async (uuid: string, cli = one) => (await cli.must(`virsh domid ${uuid}`)).trim();
 

@@ -17,6 +17,9 @@ export const SMALL_VMDEF: Vmdef = {
   custom: [],
 };
 
+/** The fields of `--lease yes`, for a VM whose files alone would get it no lease. */
+export const LEASED: Pick<Vmdef, "custom"> = { custom: [{ name: "virtx.lease", value: "yes" }] };
+
 /** Returns a disk of the simplest kind, with these changes. */
 export function disk(path: string, but: Partial<Disk> = {}): Disk {
   return { path, device: DiskDevice.disk, bus: DiskBus.virtioBlk, man: 0, prov: 0, size: 0, ...but };

@@ -5,7 +5,7 @@ export const LEASE_COMMANDS: readonly Command[] = [
   {
     path: ["lease", "list"],
     summary: "List the leases of VMs and disks, and who holds them",
-    description: "A guest runs only while its host holds its leases. STATE is held while that host renews " +
+    description: "A guest with leases runs only while its host holds them. STATE is held while it renews " +
       "them, failing when it has stopped, and expired when it is dead: then any host can take them. A guest " +
       "that is off or paused holds none.",
     examples: [{ command: "virtx lease list", summary: "All leases, by VM" }],

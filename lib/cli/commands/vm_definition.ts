@@ -140,7 +140,7 @@ const DEFINITION_FLAGS: readonly Flag[] = [
     name: "lease",
     value: "<yes|no>",
     choices: ["yes", "no"],
-    summary: "no: from its next start, rely on QEMU's file locks, so an outage of /vms does not kill it",
+    summary: "yes: from its next start, run under a lease even if it has no HA and file locks would do",
   },
   {
     name: "autostart",

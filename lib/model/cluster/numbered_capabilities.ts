@@ -19,4 +19,5 @@ export const NUMBERED_CAPABILITIES: readonly string[] = [
   // 0.8.0
   "sealed_backups",
   "holds",
+  "optional_leases",
 ];

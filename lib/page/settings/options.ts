@@ -188,11 +188,11 @@ function failures(def: Vmdef): readonly Setting[] {
         ["report", "Report it to the guest"],
       ],
     }),
-    customSetting(def, LEASE_FIELD, "Run under a lease, if the cluster has leases", {
+    customSetting(def, LEASE_FIELD, "Run under a lease, even if it needs none", {
       flag: "lease",
       control: "switch",
-      absent: "yes",
-      hint: "Without one it survives an outage of /vms, but only file locks keep it from running twice.",
+      absent: "no",
+      hint: "HA, LUNs and network disks need one. Otherwise file locks keep it from running twice.",
     }),
   ];
 }

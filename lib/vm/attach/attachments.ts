@@ -266,8 +266,18 @@ export class Attachments {
     await o.iscsiLogins.preflight(vm, "register");
     await o.lunHosts.requireTakeOver(vm, { from, differences: o.knownDevices.differences(xml) }, what);
     const held = await o.holders.take(uuid, "register", hosts, mode);
+    // A failover has its proof already, and its start waits for the locks.
+    const checkLocks = async () => {
+      if (!o.holders.isSuperseded(uuid, from)) await requireUnlocked(o.storage, uuid, xml);
+    };
+    const check = async ({ isDryRun }: Mode) => {
+      if (!isDryRun) return;
+      await checkLocks();
+      await o.storage.leases.requireFree([vmLeaseKey(uuid)]);
+    };
     const hold = async (rest: () => Promise<void>) => {
       try {
+        await checkLocks();
         await using _lease = await holdForTakeOver(o, uuid, xml);
         await rest();
       } catch (error) {
@@ -278,8 +288,7 @@ export class Attachments {
     };
     await onStorage(msg`Cannot ${what}`, () =>
       attach([
-        { check: ({ isDryRun }) => isDryRun && o.storage.leases.requireFree([vmLeaseKey(uuid)]), hold },
-        { check: () => requireUnlocked(o.storage, uuid, xml) },
+        { check, hold },
         { check: () => this.#requireFinished(uuid, disks) },
         // A refusal must leave the VM its own records, so this comes first, and only new ones are released.
         { check: () => this.#requireUnused(uuid, disks) },

@@ -13,7 +13,7 @@ import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
 import { fieldIssue, VirtxError } from "../../model/error.ts";
 import { GUEST_LEASES_MAX } from "../../model/lease.ts";
-import { leaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
+import { leaseKey, vmLeaseKey, volumeLeaseKeys } from "../../model/storage/lease_key.ts";
 import type { ApplyMode, EditStep } from "../../model/live_edit.ts";
 import { allDisks, ownsStorage, type Vmdef } from "../../model/vm.ts";
 import { formatSize } from "../../model/sizes.ts";
@@ -37,6 +37,8 @@ import { GuestSteps, type GuestStepsOptions } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import { vlanProblem } from "./vlan_support.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { firstLeases } from "../leases/first_leases.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
 import { whyUnleasable } from "../leases/volume_leases.ts";
 import type { PauseOptions } from "../owed/pauses.ts";
 
@@ -129,13 +131,13 @@ export class GuestEdit {
     });
     const all = [...told(steps), ...growths];
     const inOrder = ["now", "next"].flatMap((time) => all.filter(({ when }) => when === time));
-    return { steps: inOrder, obstacles: this.#obstacles(steps) };
+    return { steps: inOrder, obstacles: this.#obstacles(steps, await this.#newLeases(steps, newXml)) };
   }
 
   /** The dry run of plugging in the disks of a change that has no obstacles. @throws as {@link carryOut} */
   async checkHotplug(oldXml: string, newXml: string): Promise<void> {
     const steps = await this.#steps.plan(oldXml, newXml);
-    await this.#pluggable(newXml, steps, this.#newLeases(steps, newXml), DRY_RUN);
+    await this.#pluggable(newXml, steps, await this.#newLeases(steps, newXml), DRY_RUN);
   }
 
   /**
@@ -149,8 +151,8 @@ export class GuestEdit {
     const { hypervisor } = this.#o;
     const { uuid } = this.#domain;
     const planned = await this.#steps.plan(plan.oldXml, plan.newXml);
-    requireNone(this.#obstacles(planned), this.#what);
-    const keys = this.#newLeases(planned, plan.newXml);
+    const keys = await this.#newLeases(planned, plan.newXml);
+    requireNone(this.#obstacles(planned, keys), this.#what);
     const leased = withMoreLeases(plan, keys);
     let [defined, steps] = [leased.newXml, planned];
     let outcome: ChangeOutcome, failure: unknown;
@@ -166,7 +168,7 @@ export class GuestEdit {
         verify: async () => {
           defined = await hypervisor.definition(uuid); // with the addresses that libvirt has chosen
           steps = await this.#steps.plan(plan.oldXml, await this.#pluggable(defined, planned, keys));
-          requireNone(this.#obstacles(steps), this.#what);
+          requireNone(this.#obstacles(steps, keys), this.#what);
           await this.#take(steps).catch(async (error) => {
             failure = error;
             // A new disk can only be deleted again if the guest does not have it.
@@ -197,8 +199,13 @@ export class GuestEdit {
     return msg`change VM "${this.#domain.summary.name}"`;
   }
 
-  #obstacles(steps: readonly Difference[]): readonly DefinitionObstacle[] {
-    const unleasable = whyUnleasable(this.#live, gainedFiles(steps));
+  /** @param keys the leases that the guest gets */
+  #obstacles(steps: readonly Difference[], keys: readonly string[]): readonly DefinitionObstacle[] {
+    const unleasable = whyUnleasable(
+      this.#live,
+      gainedFiles(steps),
+      keys.includes(vmLeaseKey(this.#domain.uuid)),
+    );
     if (unleasable) {
       return [{
         code: "needs_restart",
@@ -233,11 +240,16 @@ export class GuestEdit {
     return net && vlanProblem(net, vlanid, this.#o.monitor.context(firmware));
   }
 
-  /** The leases of the volumes and managed disks that the guest gets, if it has leases and room for more. */
-  #newLeases(steps: readonly Difference[], newXml: string): readonly string[] {
+  /** The leases of the volumes and managed disks that the guest gets, if it needs leases and has room. */
+  async #newLeases(steps: readonly Difference[], newXml: string): Promise<readonly string[]> {
     const present = leasesIn(this.#live);
-    if (!present.isGuarded) return [];
     const paths = gainedFiles(steps);
+    if (!present.isGuarded) {
+      // A lease that the definition has already is no step of this change, so the guest would not get it.
+      if (paths.length === 0 || leasesIn(newXml).isGuarded) return [];
+      const written = disksOf(newXml)?.filter((path) => paths.includes(path)) ?? paths;
+      return await firstLeases(this.#o, { uuid: this.#domain.uuid, live: this.#live }, written);
+    }
     // Other tools may have defined it without its leases, and nothing else locks a volume.
     if (!leasesIn(newXml).isGuarded) return volumeLeaseKeys(paths);
     const managed = allDisks(this.def).filter((disk) => ownsStorage(disk) && paths.includes(disk.path))

@@ -29,6 +29,8 @@ import { GuestSteps } from "./guest_steps.ts";
 import { type DefinitionObstacle, requireNone } from "./obstacles.ts";
 import { needsActivation } from "../../model/storage/disk_ref.ts";
 import { withMoreLeases } from "./change_plan.ts";
+import { isGuarded } from "../../domain_xml/devices/leases.ts";
+import { firstLeases } from "../leases/first_leases.ts";
 import { whyUnleasable } from "../leases/volume_leases.ts";
 import { MirrorJob, type PausedStart } from "../mirrors/mirror_job.ts";
 import type { NewDisk } from "../../storage/drivers/driver.ts";
@@ -61,13 +63,25 @@ export class LiveMove {
   readonly #domain: DefinedDomain;
   readonly #disk: Disk & { readonly source: string };
   readonly #target: string;
+  /** The leases that the guest takes before it writes to the new disk. */
+  readonly #keys: readonly string[];
 
-  private constructor(o: GuestEditOptions, domain: DefinedDomain, def: Vmdef, disk: Disk, target: string) {
+  private constructor(
+    o: GuestEditOptions,
+    domain: DefinedDomain,
+    def: Vmdef,
+    { disk, target, keys }: {
+      readonly disk: Disk;
+      readonly target: string;
+      readonly keys: readonly string[];
+    },
+  ) {
     this.def = def;
     this.#o = o;
     this.#domain = domain;
     this.#disk = { ...disk, source: disk.source ?? "" };
     this.#target = target;
+    this.#keys = keys;
   }
 
   /**
@@ -88,6 +102,7 @@ export class LiveMove {
       throw new VirtxError("conflict", msg`Cannot change VM "${old.name}": disk "${source}" is encrypted`);
     }
     const bytes = target === undefined ? 0 : await o.hypervisor.diskCapacity(domain.uuid, target);
+    const first = isGuarded(domain.xml) ? [] : await firstLeases(o, { uuid: domain.uuid, live }, [disk.path]);
     const why = mode === "next" || domain.runstate !== Runstate.running || target === undefined
       ? msg`a disk is only copied while its VM is off, or moved while its guest runs with it`
       : layersOver(live, source).join() !== layersOver(domain.xml, source).join()
@@ -98,7 +113,7 @@ export class LiveMove {
       ? msg`while the guest runs, a disk cannot be resized and moved at once`
       : needsActivation(disk.path) && bytes % 2 ** 20 !== 0
       ? msg`QEMU only mirrors to a disk of the same size, and LVM volumes have whole MiB; enlarge it first`
-      : whyUnleasable(live, [disk.path]);
+      : whyUnleasable(live, [disk.path], first.length > 0);
     const obstacle = {
       code: "needs_restart",
       field: "vmdef.disks",
@@ -112,7 +127,9 @@ export class LiveMove {
     const discard = disksOf(readMachine(live)).get(`disk ${source}`)?.disk.discard;
     const [osdisk = def.osdisk, ...disks] = allDisks(def)
       .map((one): NewDisk => one === disk && isFull ? { ...one, isMirror: true, skipsHoles: discard } : one);
-    return new LiveMove(o, domain, { ...def, osdisk, disks }, { ...disk, discard }, target ?? "");
+    const keys = first.length > 0 ? first : volumeLeaseKeys([disk.path]);
+    const move = { disk: { ...disk, discard }, target: target ?? "", keys };
+    return new LiveMove(o, domain, { ...def, osdisk, disks }, move);
   }
 
   /** See GuestEdit.preview. */
@@ -131,7 +148,7 @@ export class LiveMove {
   ): Promise<ChangeOutcome> {
     const { hypervisor, fault } = this.#o;
     const { uuid } = this.#domain;
-    const keys = volumeLeaseKeys([this.#disk.path]);
+    const keys = this.#keys;
     plan = withMoreLeases(plan, keys);
     const followLease = async (lease: string | undefined): Promise<void> => {
       const steps = planEdit(await hypervisor.liveXml(uuid), plan.oldXml, plan.newXml);

@@ -112,7 +112,10 @@ export class EndLog implements AsyncDisposable {
     const stored = Stored.safeParse(parseIfJson(await readIfAny(file).catch(() => "") ?? "")).data;
     for (const [vm, end] of Object.entries(stored?.ends ?? {})) this.#ends.set(vm, end);
     for (const [vm, crash] of Object.entries(stored?.crashes ?? {})) this.#crashes.set(vm, crash);
+    // If the watchdog has reset the host over a guest with a lease, that has also ended those without one.
+    const reset = Object.values(stored?.runs ?? {}).find(({ expired, rebooted }) => expired && !rebooted);
     for (const [vm, run] of Object.entries(stored?.runs ?? {})) {
+      if (hasBooted && !run.rebooted) run.expired ??= reset?.expired;
       this.#runs.set(vm, run);
       this.#inherited.add(run);
       run.rebooted ||= hasBooted;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { leasesIn } from "../../domain_xml/devices/leases.ts";
 import { showDomain } from "../../domain_xml/show.ts";
-import { diskRef } from "../../model/storage/disk_ref.ts";
+import { diskRef, needsLease } from "../../model/storage/disk_ref.ts";
 import { DiskManagement } from "../../model/enums.ts";
 import { GUEST_LEASES_MAX, LEASE_FIELD } from "../../model/lease.ts";
 import { isLeaseKey, leaseKey, lunLeaseKey, vmLeaseKey } from "../../model/storage/lease_key.ts";
@@ -65,10 +65,16 @@ export function planLeases(
   };
 }
 
-/** Whether a VM is set to do without leases. */
-export function declinesLeases(uuid: string, xml: string): boolean {
-  return xml.includes(LEASE_FIELD) &&
-    showDomain(uuid, xml).def.custom.some(({ name, value }) => name === LEASE_FIELD && value === "no");
+/** A VM's `--lease`. Undefined if it has none. Other tools may write any value, which counts as `yes`. */
+export function leaseSetting(uuid: string, xml: string): "yes" | "no" | undefined {
+  if (!xml.includes(LEASE_FIELD)) return undefined;
+  const field = showDomain(uuid, xml).def.custom.find(({ name }) => name === LEASE_FIELD);
+  return field && (field.value === "no" ? "no" : "yes");
+}
+
+/** Whether QEMU's lock on a disk in a pool would not keep a guest on another host from it. */
+export function escapesLocks(path: string, paths: Pick<HostPaths, "lockFlaw">): boolean {
+  return needsLease(path) || (diskRef(path).inFilePool && paths.lockFlaw(path) !== undefined);
 }
 
 /** Why the locks on a VM's files miss other hosts. Undefined unless the check of a pool has proved that. */

@@ -9,7 +9,7 @@ import { disksOf } from "../ownership/registered_disks.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import { VirtxError } from "../../model/error.ts";
 import { mention, msg } from "../../model/message.ts";
-import { declinesLeases } from "./lease_plan.ts";
+import { leaseSetting } from "./lease_plan.ts";
 
 /**
  * Holds the lease of a VM while this host takes it over, whatever the administrator believes. A holder that
@@ -42,15 +42,19 @@ export async function holdForTakeOver(
 
 /**
  * Refuses to take over a VM without leases while its guest holds its file locks. Those would refuse a start,
- * but not the deletion or replacement of its disks.
+ * but not the deletion or replacement of its disks. In a cluster that has no leases at all, that is left to
+ * the administrator unless the VM has `--lease no`. Call it before {@link holdForTakeOver}, which may create
+ * the lease.
+ * @param xml it may still have a lease that the VM has lost at its last start
  * @throws VirtxError disk_in_use
  */
 export async function requireUnlocked(
-  { paths }: Pick<Storage, "paths">,
+  { leases, paths }: Pick<Storage, "leases" | "paths">,
   vm: string,
   xml: string,
 ): Promise<void> {
-  if (isGuarded(xml) || !declinesLeases(vm, xml)) return;
+  if (isGuarded(xml) && await leases.exists(vmLeaseKey(vm))) return;
+  if (leaseSetting(vm, xml) !== "no" && !await leases.hasLockspace()) return;
   for (const path of (disksOf(xml) ?? [])) {
     if (!diskRef(path).inFilePool || !await paths.isLocked(path)) continue;
     throw new VirtxError(

@@ -9,13 +9,20 @@ import { GUEST_LEASES_MAX } from "../../model/lease.ts";
 import { volumeLeaseKeys } from "../../model/storage/lease_key.ts";
 import { disksOf } from "../ownership/registered_disks.ts";
 
-/** Why a guest cannot take the leases of the volumes among these disks. Undefined if it can. */
-export function whyUnleasable(live: string, paths: readonly string[]): string | undefined {
+/**
+ * Why a guest cannot take the leases of the volumes among these disks. Undefined if it can.
+ * @param getsOwn whether it gets its own lease with them, see first_leases.ts
+ */
+export function whyUnleasable(
+  live: string,
+  paths: readonly string[],
+  getsOwn: boolean = false,
+): string | undefined {
   const { keys, foreign, isGuarded } = leasesIn(live);
   const needed = volumeLeaseKeys(paths).filter((key) => !keys.includes(key));
   if (needed.length === 0) return undefined;
-  if (!isGuarded) return "an LVM volume needs a lease, and the guest was started without leases";
-  if (keys.length + foreign + needed.length <= GUEST_LEASES_MAX) return undefined;
+  if (!isGuarded && !getsOwn) return "an LVM volume needs a lease, and the guest was started without leases";
+  if (keys.length + foreign + needed.length + Number(getsOwn) <= GUEST_LEASES_MAX) return undefined;
   return `an LVM volume needs a lease, and libvirt takes at most ${GUEST_LEASES_MAX} for a guest`;
 }
 

@@ -29,7 +29,7 @@ export interface TargetCheckerOptions {
   readonly equipment: Pick<Equipment, "lacks">;
   readonly hostSettings: Pick<HostSettingsRecords, "of">;
   readonly inventory: Pick<Inventory, "host">;
-  readonly storage: Pick<Storage, "id" | "disks" | "iscsi" | "refusal" | "leases" | "arriving">;
+  readonly storage: Pick<Storage, "id" | "disks" | "iscsi" | "refusal" | "leases" | "arriving" | "paths">;
   /** Knows the disks of this host's VMs only. The source checks those of other hosts. */
   readonly localDisks: Pick<DiskUsers, "users">;
   readonly owners: Pick<DiskOwners, "recorded">;
@@ -135,6 +135,13 @@ export class TargetChecker {
   async #leases(request: TargetCheck, obstacles: Obstacles): Promise<void> {
     const why = request.leases && await this.#o.storage.leases.objection();
     obstacles.require(why === undefined, "leases", msg`the VM has leases, which cannot be used here: ${why}`);
+    const [unsafe] = request.lockedFiles?.flatMap((path) => this.#o.storage.paths.lockFlaw(path) ?? []) ?? [];
+    obstacles.require(
+      unsafe === undefined,
+      "leases",
+      msg`the guest has no lease, and file locks would not guard it here: ${unsafe}; correct that, or restart
+        the VM with --lease yes`,
+    );
   }
 
   /** The owner of an iSCSI disk is found by its identity, so that comes first. */

@@ -56,7 +56,7 @@ export const OBSTACLES = {
   hugepages: "too few hugepages",
   equipment: "it lacks pinned CPUs, a CPU feature, pages of 1 GiB, a mapping or a secret, or does not report",
   storage: "its shared storage is another one, or is not there",
-  leases: "the VM is guarded by leases, and the host cannot take them, or does not say so",
+  leases: "the host cannot take the VM's leases, or does not say so; or the VM would need one there",
   disk_missing: "a disk is not visible there, or not allowed",
   disk_other: "another file or device has the disk's path there",
   disk_size: "a disk has another size there",

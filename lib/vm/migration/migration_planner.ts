@@ -27,7 +27,7 @@ export interface MigrationPlannerOptions {
   readonly hypervisor: Hypervisor;
   readonly monitor: HostMonitor;
   readonly inventory: Inventory;
-  readonly storage: Pick<Storage, "disks" | "id" | "layers" | "paths" | "pools" | "variables">;
+  readonly storage: Pick<Storage, "disks" | "id" | "layers" | "leases" | "paths" | "pools" | "variables">;
   readonly peers: MigrationPeers;
   readonly ranking: TargetRanking;
   readonly rekeying: Rekeying;

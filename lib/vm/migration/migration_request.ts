@@ -38,6 +38,8 @@ import { managedNicsIn } from "../../host/nics.ts";
 import { allDisks, isWritten, vcpus } from "../../model/vm.ts";
 import { readIfAny } from "../../posix/read_if_any.ts";
 import type { Storage } from "../../storage/host/storage.ts";
+import { leaseSetting, whyLocksFail } from "../leases/lease_plan.ts";
+import { disksOf } from "../ownership/registered_disks.ts";
 import { Seed } from "../guest/seed.ts";
 import { localVariables } from "../../domain_xml/copies/variables.ts";
 import type { TargetCheck } from "../../wire/migrations.ts";
@@ -77,7 +79,7 @@ export interface MigrationRequest {
 export async function describeForTarget(
   o: {
     readonly hypervisor: Hypervisor;
-    readonly storage: Pick<Storage, "disks" | "id" | "layers" | "paths" | "pools" | "variables">;
+    readonly storage: Pick<Storage, "disks" | "id" | "layers" | "leases" | "paths" | "pools" | "variables">;
   },
   uuid: string,
   definition: string,
@@ -135,6 +137,8 @@ export async function describeForTarget(
     firewall: managedNicsIn(definition).find(({ mac, network }) => mac === nic.mac && network === nic.network)
       ?.firewall ?? nic.firewall,
   }));
+  const countsOnLocks = live && !isGuarded(xml) && await storage.leases.areUsed() &&
+    leaseSetting(uuid, definition) !== "no" && whyLocksFail(xml, storage.paths) === undefined;
   return {
     check: {
       vm: uuid,
@@ -161,6 +165,7 @@ export async function describeForTarget(
       nets: nets.filter((net) => !isKeptNet(net)).map(({ name, nettype }) => ({ name, nettype })),
       ...(nics.length > 0 && { nics }),
       ...(isGuarded(xml) && { leases: true }),
+      ...(countsOnLocks && { lockedFiles: disksOf(xml) }),
       ...(tpm && { tpm }),
       ...(live && hypervisor.migrations.areEncrypted && {
         tls: {

@@ -79,7 +79,16 @@ export function createDeviceParts(
     poolClients,
   });
   const iscsiLogins = new IscsiLogins({ hypervisor, storage, vmName });
-  const guestLeases = new GuestLeases({ hypervisor, storage, haRecords, log, fault, vms, work });
+  const guestLeases = new GuestLeases({
+    hypervisor,
+    storage,
+    haRecords,
+    hasOlderHosts: options.hasOlderHosts,
+    log,
+    fault,
+    vms,
+    work,
+  });
   const attachments = new Attachments({
     streams: journaling.streams,
     remoteVms: options.remoteVms,

@@ -54,6 +54,8 @@ export interface VmServiceOptions {
   readonly baseRecords: BaseRecords;
   readonly lunRecords: LunRecords;
   readonly haRecords?: HaRecords | undefined;
+  /** See GuestLeases. */
+  readonly hasOlderHosts?: (() => boolean) | undefined;
   readonly savedAssociations?: SavedAssociations | undefined;
   readonly ends?: EndLog | undefined;
   /** Whether the `prov` of a new LUN is honoured. */

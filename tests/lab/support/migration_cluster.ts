@@ -33,11 +33,12 @@ export class Traveller {
    * Creates a VM without a system on host 1, for tests in which the guest does not matter. The firmware finds
    * nothing to boot, and waits.
    */
-  static async idle(cluster: LabCluster, name: string): Promise<Traveller> {
+  static async idle(cluster: LabCluster, name: string, fields: Partial<Vmdef> = {}): Promise<Traveller> {
     const vmdef = {
       ...SMALL_VMDEF,
       name,
       osdisk: disk(`/vms/ds/${name}.qcow2`, { man: 1, prov: 1, size: 8 }),
+      ...fields,
     };
     return await Traveller.#define(cluster, vmdef);
   }

@@ -3,7 +3,7 @@ import type { Disk } from "../../../lib/model/vm.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import type { LabCluster } from "../../lab/support/lab_cluster.ts";
 import type { WriterDisk } from "../../lab/support/writer_guest.ts";
-import { SMALL_VMDEF } from "../../support/vmdef_examples.ts";
+import { LEASED, SMALL_VMDEF } from "../../support/vmdef_examples.ts";
 
 /** Starts a VM through the API of a host. */
 export async function boot(cluster: LabCluster, n: number, vm: string): Promise<void> {
@@ -15,13 +15,13 @@ export async function end(cluster: LabCluster, n: number, vm: string): Promise<v
   await cluster.daemon(n).json("DELETE", `/vms/${vm}/runstate/boot`, { force: 2 });
 }
 
-/** Creates a VM on a host with the writer's disk, starts it, and waits until it writes. Returns its UUID. */
+/** Creates a VM with leases on the writer's disk, starts it, and waits until it writes. Returns its UUID. */
 export async function startWriter(
   cluster: LabCluster,
   n: number,
   { name, osdisk, written }: { readonly name: string; readonly osdisk: Disk; readonly written: WriterDisk },
 ): Promise<string> {
-  const vmdef = { ...SMALL_VMDEF, name, memory: { total: 64, hp: false }, osdisk };
+  const vmdef = { ...SMALL_VMDEF, ...LEASED, name, memory: { total: 64, hp: false }, osdisk };
   const vm = await cluster.daemon(n).json<string>("POST", "/vms", { vmdef, host: cluster.uuid(n) });
   const before = await written.marker();
   await boot(cluster, n, vm);

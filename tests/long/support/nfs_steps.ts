@@ -47,7 +47,9 @@ export const START_STEPS: Readonly<Record<string, (hosts: KernelHosts) => Promis
   async "a host sees a new disk at once, although its kernel has cached that there is none"({ one, two }) {
     const isMissing = `test ! -e /vms/${IMAGE}`;
     await one.guest.must(`mkdir -p /vms/ds/db; ${isMissing}`);
-    await two.virtx(`vm create --name db --host virt2 ${SMALL_VM} --disk path=/vms/${IMAGE},size=8MiB`);
+    await two.virtx(
+      `vm create --name db --host virt2 ${SMALL_VM} --lease yes --disk path=/vms/${IMAGE},size=8MiB`,
+    );
     await one.guest.must(isMissing);
     await one.refuses(`vm create --name twin --host virt1 ${SMALL_VM} --disk /vms/${IMAGE}`, /VM "db"/);
   },

@@ -20,8 +20,8 @@ export const HA_COMMANDS: readonly Command[] = [
     summary: "Enable failover: restart VMs after a crash or a host failure",
     description:
       "This needs leases (virtxd init --leases), a watchdog, and another host that reaches all the VM's " +
-      "resources. Every missing requirement is reported. A VM that is stopped on purpose stays off. Run " +
-      "it again to change a setting; the others are kept.",
+      "resources. Every missing requirement is reported. A running guest gets its lease at once. A VM " +
+      "that is stopped on purpose stays off. Run it again to change a setting; the others are kept.",
     arguments: [VMS],
     flags: [
       SELECTOR_FLAG,

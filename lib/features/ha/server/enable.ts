@@ -7,7 +7,7 @@ import { firstRecord } from "../../../model/cluster/ha_record.ts";
 import { joined, type MessageLike, msg } from "../../../model/message.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
 import type { StoredHaRecord } from "../../../registry/ha_records.ts";
-import { declinesLeases, planLeases } from "../../../vm/leases/lease_plan.ts";
+import { planLeases } from "../../../vm/leases/lease_plan.ts";
 import { HA_POLICIES, toPolicyJson } from "../schema/ha.ts";
 import { unfitness } from "./observe/fitness.ts";
 import { type HaParts, hostName, vmName, whyNoHa } from "./observe/parts.ts";
@@ -44,12 +44,18 @@ export async function enable(
   guard(seen?.value, policy);
   const reasons = await onStorage(
     msg`Cannot ${verb}`,
-    () => objections(parts, { uuid: vm, xml, isOff }, policy),
+    () => objections(parts, { uuid: vm, xml }, policy),
   );
   if (reasons.length > 0) {
     throw new VirtxError("ha_unfit", msg`Cannot ${verb}: ${joined(reasons, "; ")}`);
   }
+  // The lease comes before the record, which lets other hosts count on it.
+  const lacksLease = !isOff && await restarts.guardOf(vm) !== "lease";
+  const whyUnleased = lacksLease
+    ? await restarts.addLeases(vm, "enable high availability for", mode)
+    : undefined;
   const warning = [
+    whyUnleased && `it waits for a restart of the VM, because ${whyUnleased.text}`,
     isOff && "it stays off until it is started",
     policy.acceptsNoWatchdog && "without a watchdog it can run twice if sanlock is killed",
   ].filter(Boolean).join("; ") || undefined;
@@ -66,7 +72,8 @@ export async function enable(
     }
     const first = firstRecord({ host: self, hostGeneration }, isOff ? "stopped" : "running", policy);
     const formerHosts = record?.formerHosts.filter((host) => host !== self) ?? [];
-    return { ...first, policy, formerHosts, phase: isOff ? "released" : "running" };
+    const phase = isOff ? "released" : whyUnleased === undefined ? "running" : "unguarded";
+    return { ...first, policy, formerHosts, phase };
   });
   log.info("VM has high availability", { vm, policy: JSON.stringify(policy) });
   return warning;
@@ -104,12 +111,12 @@ function policyGuard(
  */
 export async function objections(
   parts: HaParts,
-  domain: { readonly uuid: string; readonly xml: string; readonly isOff: boolean },
+  domain: { readonly uuid: string; readonly xml: string },
   policy: OwnerPolicy,
   isForeseen: boolean = false,
 ): Promise<readonly MessageLike[]> {
-  const { self, storage, hypervisor, restarts } = parts;
-  const { uuid, xml, isOff } = domain;
+  const { self, storage, hypervisor } = parts;
+  const { uuid, xml } = domain;
   const objection = await storage.leases.objection();
   if (objection !== undefined) return [`host ${hostName(parts, self)} cannot use leases: ${objection}`];
   const reasons = await unfitness(parts, domain, policy);
@@ -119,9 +126,6 @@ export async function objections(
   }
   if (planLeases(uuid, xml, storage).keys.length === 0) {
     reasons.push(msg`it gets no lease, because none of its disks is on shared storage`);
-  } else if (!isOff && ["lost", "records"].includes(await restarts.guardOf(uuid) ?? "")) {
-    const first = declinesLeases(uuid, xml) ? msg`set --lease yes, ` : "";
-    reasons.push(msg`its guest runs without a lease (${first}stop it and start it again)`);
   }
   if (!isForeseen && (await hypervisor.kept(uuid)).autostart) {
     reasons.push(msg`libvirt would start it with its host, too (virsh autostart --disable ${uuid})`);

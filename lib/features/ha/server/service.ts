@@ -81,7 +81,7 @@ export class HaService implements HaUseCases, Disposable {
   /** What would speak against {@link enable} once a VM is defined here. */
   async foreseenObjections({ uuid, xml }: VmSubject, policy: OwnerPolicy): Promise<readonly MessageLike[]> {
     const { objections } = await import("./enable.ts");
-    return await objections(this.#o, { uuid, xml, isOff: true }, policy, true);
+    return await objections(this.#o, { uuid, xml }, policy, true);
   }
 
   async disable(vm: string, mode: Mode = {}): Promise<void> {

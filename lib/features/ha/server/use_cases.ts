@@ -19,6 +19,7 @@ export interface HaUseCases {
   glance(vm?: string): Promise<HaStatus>;
   /**
    * Gives a VM of this host high availability, or changes its policy and forgets its crashes and lost hosts.
+   * A guest gets its leases now. If it cannot take them, the VM is unprotected until its next start.
    * @returns a warning, if there is one
    * @throws VirtxError `ha_unfit`, with all reasons
    */

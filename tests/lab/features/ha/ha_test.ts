@@ -10,7 +10,7 @@ import { installButtonGuest } from "../../support/button_guest.ts";
 import { CliHost } from "../../support/cli_host.ts";
 import { HA_PATIENCE_MS, haStatus, untilShown } from "../../support/ha_status.ts";
 import { LabCluster } from "../../support/lab_cluster.ts";
-import { untilJoined } from "../../support/leased_lab.ts";
+import { heldLeases, untilJoined } from "../../support/leased_lab.ts";
 import { TestLab } from "../../support/test_lab.ts";
 
 Deno.test("a VM with high availability runs whenever its owner wants it to", async (t) => {
@@ -34,6 +34,24 @@ Deno.test("a VM with high availability runs whenever its owner wants it to", asy
     );
     assert.deepEqual((await haStatus(cluster, 1)).vms, []);
     await one.exec(["virsh", "autostart", "--disable", vm]);
+  });
+
+  await step("a paused guest waits for a restart, and one that runs gets its lease at once", async () => {
+    const enable = "virtx ha enable web --accept-no-watchdog";
+    await cli.must("virtx vm start web && virtx vm pause web");
+    await cli.shows(enable, /waits for a restart of the VM, because a paused guest/);
+    await cli.must("virtx vm resume web");
+    await untilShown(cluster, 2, vm, { state: "unprotected" });
+    await cli.must(`${enable} --dry-run`);
+    assert.deepEqual(await heldLeases(one), []);
+    const pid = `cat /run/libvirt/qemu/${vm}.pid`;
+    const before = await cli.must(pid);
+    assert.doesNotMatch(await cli.must(enable), /restart/);
+    assert.ok((await heldLeases(one)).includes(vm));
+    assert.match(await cli.must(`cat /vms/xml/*/${vm}.xml`), /<lease>/);
+    await runsOn(1, 2);
+    assert.equal(await cli.must(pid), before);
+    await cli.must("virtx ha disable web && virtx vm kill web --yes");
   });
 
   await step("a VM that is off stays off until it is started", async () => {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { HostState } from "../../../../lib/model/enums.ts";
 import { partition } from "../../../../scripts/lab/faults/packets.ts";
 import { freeze } from "../../../../scripts/lab/faults/processes.ts";
+import { LEASED } from "../../../support/vmdef_examples.ts";
 import { until } from "../../../../scripts/lab/until.ts";
 import { CliHost } from "../../../lab/support/cli_host.ts";
 import { LabCluster } from "../../../lab/support/lab_cluster.ts";
@@ -28,7 +29,10 @@ Deno.test("an administrator's word frees the leases of a host that shows no sign
   await using cluster = await LabCluster.start(lab, FAST);
   const cli = await CliHost.set(cluster, 2);
   await untilJoined(cluster);
-  const [web, db] = [await Traveller.idle(cluster, "web"), await Traveller.idle(cluster, "db")];
+  const [web, db] = [
+    await Traveller.idle(cluster, "web", LEASED),
+    await Traveller.idle(cluster, "db", LEASED),
+  ];
   await web.start();
   const confirm = "virtx host confirm-dead virt1 --yes";
   const register = ({ vm }: Traveller) =>
@@ -121,7 +125,7 @@ Deno.test("fence devices are checked when they are set, and prove that a host is
   await step(
     "a device that says off frees the leases, also while the authority's host is the dead one",
     async () => {
-      const web = await Traveller.idle(cluster, "web");
+      const web = await Traveller.idle(cluster, "web", LEASED);
       await web.start();
       await lab.host(1).crash();
       await cluster.daemon(2).says("found_off");

@@ -199,6 +199,22 @@ Deno.test("each unasked end is announced once with its cause, and only a lost le
   }
 });
 
+Deno.test("a reset over an expired lease also restarts the guests that had none", async () => {
+  await using directory = await TempDir.create();
+  for (const [leased, cause] of [[{ expired: 5 }, "lease_lost"], [{}, "host_down"]] as const) {
+    const scene = new Scene(directory.at(cause));
+    scene.domain.xml = withLeases(scene.domain.xml, []);
+    await Deno.writeTextFile(
+      scene.file,
+      JSON.stringify({ runs: { [VM]: {}, [numberedUuid(2)]: leased }, ends: {} }),
+    );
+    await scene.daemon(ShutoffReason.unknown, true);
+    await scene.ends[Symbol.asyncDispose]();
+    assert.equal(scene.ends.of(VM)?.cause, cause);
+    assert.equal(scene.ends.awaitingRestart.includes(VM), cause === "lease_lost");
+  }
+});
+
 Deno.test("the countdown and the lost guests are problems while they last, also with a damaged file", async () => {
   await using directory = await TempDir.create();
   const scene = new Scene(directory.at("guests.json"));

@@ -68,6 +68,9 @@ function libvirt(but: Partial<Libvirt> = {}): Libvirt {
 class Target implements AsyncDisposable {
   readonly ledger: MemoryLedger = new MemoryLedger(() => []);
 
+  /** Why file locks do not work here. */
+  lockFailure: string | undefined;
+
   private constructor(readonly shared: SharedStorage, readonly fits: TargetCheck) {}
 
   static async create(): Promise<Target> {
@@ -93,6 +96,8 @@ class Target implements AsyncDisposable {
       uuid: HERE,
       resources: { memory: { ...memory, availablevms: 4_000 }, hp: none, cpu: none },
     });
+    const storage = this.shared.storage({ mount: MOUNT, blockDevices });
+    storage.paths.lockFlaw = () => this.lockFailure;
     const checker = new TargetChecker({
       hypervisor: libvirt(but),
       monitor: {
@@ -105,7 +110,7 @@ class Target implements AsyncDisposable {
       equipment: { lacks: () => Promise.resolve([]) },
       hostSettings: new ClusterObjects(HOST_SETTINGS, { tree: this.shared.tree }),
       inventory: { host: () => host },
-      storage: this.shared.storage({ mount: MOUNT, blockDevices }),
+      storage,
       localDisks: {
         users: (paths) =>
           Promise.resolve(new Map(user === undefined ? [] : paths.map((path) => [path, user]))),
@@ -136,6 +141,15 @@ Deno.test("only the chosen target keeps memory for a guest", async () => {
   assert.equal(target.ledger.budget().headroom, 0);
   await target.check({ ...target.fits, follows: true });
   assert.equal(target.ledger.budget().headroom, -target.fits.memoryMiB);
+});
+
+Deno.test("a guest that counts on its file locks is refused where they do not work", async () => {
+  await using target = await Target.create();
+  const request = { ...target.fits, lockedFiles: [DISK] };
+  assert.deepEqual(await target.check(request), []);
+  target.lockFailure = "/vms is mounted with the option nolock";
+  assert.match((await target.check(request)).join(), /^leases,the guest has no lease.*nolock.*--lease yes$/);
+  assert.deepEqual(await target.check(), []);
 });
 
 Deno.test("a multi-core guest that moves up to QEMU 10 gets a warning", async () => {
