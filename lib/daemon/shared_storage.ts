@@ -159,6 +159,7 @@ export async function openStorage(
       libc,
       tree,
       pools,
+      writeProbes: storage.writeProbes,
       encryptionOf: (mounted) => encryptionOf(libc, mounted),
       fault: () => mount.fault,
       leaseTimeoutS: () => leases.member?.timing.ioTimeoutS,

@@ -80,6 +80,38 @@ export class AtomicDirectory {
     await this.#tidy();
   }
 
+  /**
+   * Writes a file in an existing directory, unless the signal aborts while its content is being written. Once
+   * the rename has begun, only {@link withdraw} can prevent it.
+   */
+  async publish(
+    name: string,
+    content: Uint8Array<ArrayBuffer>,
+    mode: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const temp = this.#path(`.${name}.tmp`);
+    signal.throwIfAborted();
+    try {
+      await this.#files.write(temp, content, mode);
+      signal.throwIfAborted();
+      await this.#files.rename(temp, this.#path(name), JUST_WRITTEN);
+    } catch (error) {
+      await this.#files.unlink(temp).catch(() => {}); // the first failure is the one to report
+      throw error;
+    }
+    await this.#files.syncDirectory(parentOf(temp));
+  }
+
+  /**
+   * Makes the rename of a {@link publish} fail that any host has begun. The storage decides that race.
+   * @returns false if the file is published
+   */
+  async withdraw(name: string): Promise<boolean> {
+    await this.#files.unlink(this.#path(`.${name}.tmp`));
+    return await this.#files.lstat(this.#path(name)) === undefined;
+  }
+
   /** Fails if the storage is not there. Only then does a missing file mean that it does not exist. */
   async #requireStorage(): Promise<void> {
     await this.#files.syncDirectoryIfAny(this.#tree.at(this.#directory));

@@ -211,8 +211,11 @@ export interface Files {
   run(path: string, id: string, program: FileProgram): Promise<ProgramEnd>;
   /** Kills the running program with this id, if there is one. */
   stop(id: string): Promise<void>;
-  /** A text that changes while the program that runs on this file reads, writes or allocates. */
-  activity(path: string, id: string): Promise<string>;
+  /**
+   * A text that changes while the program that runs on this file reads, writes or allocates.
+   * @param sparesFile leaves out allocations, and so does not ask the storage
+   */
+  activity(path: string, id: string, sparesFile?: boolean): Promise<string>;
 
   /**
    * The reason why the storage cannot be used at the moment, or undefined if it can, as far as is known.

@@ -418,9 +418,10 @@ export class LocalFiles implements Files {
     return await this.#programs.run(path, id, program);
   }
 
-  async activity(path: string, id: string): Promise<string> {
+  async activity(path: string, id: string, sparesFile: boolean = false): Promise<string> {
     const pid = this.#programs.pidOf(id);
     const io = pid && this.#libc.findKernelFile?.(`/proc/${pid}/io`);
+    if (sparesFile) return `${io}`;
     const { blocks, modifiedAt } = await this.lstat(path) ?? {}; // fallocate(2) counts as no I/O
     return `${io} ${blocks} ${modifiedAt}`;
   }

@@ -5,8 +5,13 @@
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 
-/** A side effect that the user has to know of, or what the work waits for (undefined: the wait is over). */
-export type Notice = { readonly warning: string } | { readonly waitsFor: string | undefined };
+export type Notice =
+  /** A side effect that the user has to know of. */
+  | { readonly warning: string }
+  /** What the work waits for. Undefined: the wait is over. */
+  | { readonly waitsFor: string | undefined }
+  /** A copy has read or written something in the last few seconds. */
+  | { readonly hasAdvanced: true };
 
 const EVENT = "notice";
 /** Shorter waits are normal, and would only hide the progress. */

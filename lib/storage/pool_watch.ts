@@ -37,6 +37,8 @@ import { SingleFlight } from "../std/single_flight.ts";
 import { leaseTimingFlaw, mountFlaws } from "./mount_flaws.ts";
 import { leaseWarnings, nfsClientName } from "./nfs_client.ts";
 import type { Pools } from "./pools.ts";
+import type { WriteProbes } from "./write_probes.ts";
+import { settlesWithin } from "../std/timeout.ts";
 import { lacksInodes } from "../posix/structs.ts";
 import { fullPoolRemedy, type PoolPlace } from "../model/storage/full_pool.ts";
 
@@ -49,6 +51,11 @@ const ENCRYPTION_MS = 600_000;
 const GFS2_STALL_MS = 600_000;
 /** Each host reads the whole trash for a full pool, so it does that seldom. */
 const TRASH_MS = 120_000;
+/** Every second look writes to a pool. With the time that the write gets, a stall is reported within 50 s. */
+const WRITE_EVERY_MS = 1.5 * POOL_LOOK_MS;
+const WRITE_STALL_MS = 25_000;
+/** How long a caller waits to learn whether a pool that has refused writes is mended. */
+const REWRITE_MS = 2_000;
 const MIB = 1 << 20;
 
 /** Dependencies of {@link PoolWatch}. */
@@ -60,6 +67,7 @@ export interface PoolWatchOptions {
     Pools,
     "mounted" | "intruderAt" | "recorded" | "failures" | "isBackupsOnly" | "assignedHost"
   >;
+  readonly writeProbes?: Pick<WriteProbes, "probe" | "stateOf" | "detach">;
   readonly encryptionOf?: (mount: Mount) => Promise<PoolEncryption>;
   /** Why the storage at /vms itself cannot be used. */
   readonly fault: () => PoolFault | undefined;
@@ -135,6 +143,7 @@ export class PoolWatch implements Disposable {
 
   [Symbol.dispose](): void {
     this.#looking[Symbol.dispose]();
+    this.#o.writeProbes?.detach();
   }
 
   /** The pools of this host as last seen, by path. Asks no file system. */
@@ -171,6 +180,7 @@ export class PoolWatch implements Disposable {
   /** Looks at all pools, except for those that have not answered the last look yet. */
   async look(): Promise<void> {
     this.#learnMounts();
+    for (const [path, pool] of this.#pools) this.#probeWrites(path, pool);
     const ready = [...this.#pools.values()].filter(({ looks }) => looks.running === undefined);
     const unread = ready.filter(({ reloads }) => reloads.running === undefined);
     await Promise.all([
@@ -191,6 +201,8 @@ export class PoolWatch implements Disposable {
   async lookAt(path: string): Promise<PoolView | undefined> {
     this.#learnMounts();
     await this.#pools.get(path)?.looks.run();
+    const { writeProbes } = this.#o;
+    if (writeProbes?.stateOf(path).fault) await settlesWithin(REWRITE_MS, writeProbes.probe(path, 0).ended);
     return this.list().find((pool) => pool.path === path);
   }
 
@@ -355,6 +367,33 @@ export class PoolWatch implements Disposable {
     }
   }
 
+  /** The writes to /vms are watched by RemoteFiles, which refuses changes while one is unfinished. */
+  #probeWrites(path: string, pool: Pool): void {
+    const { writeProbes, tree } = this.#o;
+    const isAnswering = pool.isMounted && pool.figures !== undefined && pool.askedAt === undefined;
+    if (path === SHARED_ROOT || !isAnswering || tree.files.refusal() !== undefined) return;
+    if (pool.fault !== undefined || pool.isReadOnly) return;
+    writeProbes?.probe(path, WRITE_EVERY_MS);
+  }
+
+  /** Why a pool that answers reads takes no writes. */
+  #writeFaultOf(path: string, pool: Pool): PoolFault | undefined {
+    if (pool.isReadOnly) return { health: "read_only", reason: `${path} is mounted read-only` };
+    if (path === SHARED_ROOT) return undefined;
+    const { pendingMs = 0, fault } = this.#o.writeProbes?.stateOf(path) ?? {};
+    if (pendingMs < WRITE_STALL_MS) return fault;
+    const reason = `${path} takes no writes: one has been unfinished for ${Math.round(pendingMs / 1_000)} s`;
+    return { health: "silent", reason };
+  }
+
+  /** A pool that has never taken writes may be meant for reading, like one of ISO images. */
+  #lossOfWrites(path: string, pool: Pool): string | undefined {
+    if (path === SHARED_ROOT || !pool.isMounted || this.#o.tree.files.refusal()) return undefined;
+    const fault = this.#writeFaultOf(path, pool);
+    const isIntended = fault?.health === "read_only" && !this.#o.writeProbes?.stateOf(path).wasWritable;
+    return isIntended ? undefined : fault?.reason;
+  }
+
   /** The trash is in /vms, so it is read apart from the measurement, whose time counts against the pool. */
   async #measureTrash(path: string, pool: Pool): Promise<void> {
     const { trashedMiB, log } = this.#o;
@@ -394,7 +433,7 @@ export class PoolWatch implements Disposable {
     if (known !== undefined) return known;
     if (pool.fault !== undefined) return pool.fault;
     if (pool.figures === undefined) return { health: "silent", reason: `${path} has not answered yet` };
-    return pool.isReadOnly ? { health: "read_only", reason: `${path} is mounted read-only` } : undefined;
+    return this.#writeFaultOf(path, pool);
   }
 
   #isSlow({ slowSince }: Pool): boolean {
@@ -431,7 +470,7 @@ export class PoolWatch implements Disposable {
       ? msg`${mention.path(path)} does not answer`
       : fault === pool.fault && path !== SHARED_ROOT
       ? fault.reason
-      : "";
+      : this.#lossOfWrites(path, pool) ?? "";
     const cause = `pool ${path}`;
     const code = fault
       ? "pool_unavailable"

@@ -56,6 +56,8 @@ const BASE_MEMORY_MIB = 64;
 const SMALL_COPY_MIB = 64;
 /** How often progress is checked within the timeout. */
 const CHECKS = 4;
+/** How often the caller hears that its process advances. */
+const ADVANCE_MS = 5_000;
 /** The tables of a qcow2 image take at most this and a thousandth of the image's size. */
 const METADATA_MIB = 64;
 
@@ -141,6 +143,11 @@ export class QemuImg {
     this.#networked = networked;
     this.#log = log;
     this.#concurrency = concurrency;
+  }
+
+  /** How long a copy may make no progress. */
+  get timeoutMs(): number {
+    return this.#timeoutMs;
   }
 
   /**
@@ -416,7 +423,7 @@ export class QemuImg {
       const { ended } = await places.run(async () => {
         notify(signal, { waitsFor: undefined });
         stop.signal.throwIfAborted();
-        const ended = this.#start(job, stop);
+        const ended = this.#start(job, stop, signal);
         await this.#endedOrStuck(ended, job.path, stop.signal);
         return { ended };
       }, stop.signal);
@@ -445,6 +452,7 @@ export class QemuImg {
   async #start(
     { path, maxMiB, args, literal, content, others = content && filesOf(content), ...job }: Job,
     stop: AbortController,
+    caller: AbortSignal | undefined,
   ): Promise<void> {
     const files = (job.isRemote || content?.remote) && this.#networked
       ? await this.#networked()
@@ -469,6 +477,7 @@ export class QemuImg {
     // The executable may not look at a device, so only the program's own I/O shows that it advances.
     const watched = isBelow(path, DEVICES_ROOT) ? "/" : path;
     inBackground(this.#stopIfStalled(files, watched, id, stop, over.signal));
+    if (caller) inBackground(reportAdvances(() => files.activity(watched, id, true), caller, over.signal));
     const kill = () => inBackground(this.#kill(files, id, ended));
     killed.addEventListener("abort", kill);
     try {
@@ -515,6 +524,20 @@ export class QemuImg {
   /** Tries to kill the process until it has ended, because requests fail while the storage hangs. */
   async #kill(files: Runner, id: string, ended: Promise<unknown>): Promise<void> {
     do await files.stop(id).catch(() => {}); while (!await settlesWithin(KILL_AGAIN_MS, ended));
+  }
+}
+
+/** Notifies the caller whenever the activity of its process has changed, until that is over. */
+async function reportAdvances(
+  activity: () => Promise<string>,
+  caller: AbortSignal,
+  over: AbortSignal,
+): Promise<void> {
+  let last: string | undefined;
+  while (await delay(ADVANCE_MS, over).then(() => true, () => false)) {
+    const now = await activity().catch(() => last);
+    if (now !== last) notify(caller, { hasAdvanced: true });
+    last = now;
   }
 }
 

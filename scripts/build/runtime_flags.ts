@@ -30,6 +30,7 @@ export const RUNTIME_FLAGS: readonly string[] = [
   "/usr/local/bin/qemu-system-x86_64,/usr/local/bin/qemu-system-aarch64," + // and device_probe.ts
   "/usr/sbin/bridge,/usr/sbin/dnsmasq,/usr/sbin/ip,/usr/sbin/nft,/usr/sbin/sysctl," +
   "/usr/bin/firewall-cmd,/usr/bin/journalctl,/usr/bin/rclone,/usr/bin/restic,/usr/bin/ssh," +
+  "/usr/bin/dd," + // write_probes.ts
   "/usr/bin/mount,/usr/bin/umount," + // NFS pools on a host without systemd
   "/usr/bin/systemctl,/proc/self/exe",
   "--unstable-net", // a listener with a new certificate takes over without a gap (SO_REUSEPORT)

@@ -37,6 +37,7 @@ export const OTHER_TEXTS: Readonly<Record<string, Readonly<Record<string, readon
     "setup/joint_change.ts": ["os error"],
   },
   "another program wrote it": {
+    "storage/write_probes.ts": ["Read-only file system", "Input/output error"],
     "cli/changes/cloud_init_input.ts": ["FORMATS"],
     "client/prototype.ts": ["/body/", "NO_SUCH_PATH"],
     "features/backups/server/restic/restic.ts": ["wrong password", "Host key", "already locked", "MISSING"],

@@ -83,7 +83,7 @@ export function workQueuePage(): string {
       `- **waits:** for up to ${LOCK_TIMEOUT_MS / 1_000} s, and then it fails with \`vm_busy\`.`,
       "- **busy:** it fails with `vm_busy` at once.",
       "- **refused:** it fails at once, even with `Prefer: wait-if-busy`.",
-      "- **interrupts:** the running work is cancelled. A merge starts over later. A dry run interrupts nothing.",
+      "- **interrupts:** the running work is cancelled. A copy that hangs is [disowned](../storage/outages.md#if-another-pool-hangs) within 10 s. A merge starts over later. A dry run interrupts nothing.",
       "- **deadline:** the same, after the running work's `--deadline` (default: 1m).",
     ].join("\n"),
     "With `Prefer: wait-if-busy`, a request waits without a timeout where the table says busy, and wherever " +

@@ -79,6 +79,7 @@ const REVIEWED: Readonly<Record<string, readonly [calls: number, why: string]>> 
   "storage/images/uploads.ts": [3, "copies of files that their user still has"],
   "storage/layers.ts": [2, "holes for zeros, and files of snapshots"],
   "storage/drivers/iscsi/open_iscsi.ts": [1, "its own node record"],
+  "storage/write_probes.ts": [1, "its own probe"],
   "storage/pool_probe.ts": [3, "its own probes"],
   "storage/guestfs_appliance.ts": [1, "its own unit"],
   "storage/pools.ts": [5, "its own records"],

@@ -10,10 +10,7 @@ import { msg } from "../../model/message.ts";
 import { AtomicDirectory } from "../../posix/atomic_directory.ts";
 import { errnoCode } from "../../posix/errno.ts";
 import type { Tree } from "../../posix/tree.ts";
-import { awaitedLater } from "../../std/background.ts";
 import { mapConcurrently } from "../../std/concurrently.ts";
-import { alsoAbortedBy } from "../../std/notices.ts";
-import { settlesWithin } from "../../std/timeout.ts";
 import type { BackupAlerts } from "./backup_alerts.ts";
 import { BackupHistories, type Outline, PARALLEL_READS, vmNameIn } from "./backup_history.ts";
 import { decodeManifest, placeholderManifest } from "./backup_manifest.ts";
@@ -38,10 +35,8 @@ import type { TpmSealer } from "./tpm_files.ts";
 import { ifDamaged } from "./damage.ts";
 import type { FaultHook } from "../../std/fault.ts";
 import type { StreamPins } from "../streams/stream_pins.ts";
-
-/** A write fails after so many probes in a row have found its pool hung. */
-const HUNG_PROBES = 10;
-const PROBE_MS = 2_000;
+import type { WriteProbes } from "../write_probes.ts";
+import { type GuardedPlace, WriteGuard } from "./write_guard.ts";
 
 /** A backup that may not have been read yet. */
 export interface HistoryEntry extends BackupPlace, Outline {
@@ -55,6 +50,7 @@ export interface BackupStoreOptions {
   readonly tree: Tree;
   readonly pools: Pick<Pools, "mounted" | "requireRight" | "isLocal" | "recorded">;
   readonly qemuImg: QemuImg;
+  readonly writeProbes: Pick<WriteProbes, "probe" | "stateOf">;
   readonly alerts: BackupAlerts;
   readonly pins: Pick<StreamPins, "needing">;
   readonly tpm: TpmSealer;
@@ -64,6 +60,7 @@ export interface BackupStoreOptions {
 
 /** Finds the backups in this host's pools, and reads their manifests and markers. */
 export class BackupCatalog {
+  readonly writes: WriteGuard;
   readonly #o: BackupStoreOptions;
   readonly #histories = new BackupHistories();
   readonly #vmNames: BackupNames;
@@ -71,6 +68,10 @@ export class BackupCatalog {
   constructor(options: BackupStoreOptions) {
     this.#o = options;
     this.#vmNames = new BackupNames(options.tree);
+    this.writes = new WriteGuard({
+      writeProbes: options.writeProbes,
+      isHung: async (pool) => (await this.probe([pool])).hung.length > 0,
+    });
   }
 
   /** The backups of one VM or of all, the oldest first, without the expired ones. */
@@ -206,27 +207,26 @@ export class BackupCatalog {
   }
 
   /**
-   * Runs a task that writes to a pool. Unlike reads, writes never time out. So if the pool hangs, this aborts
-   * the task and does not wait for its end. The store's own writes come through here.
+   * Runs a task that writes to a pool. Unlike reads, writes never time out. So WriteGuard abandons the task
+   * if the pool hangs, or takes no writes. The store's own writes come through here.
    */
   async guard<T>(
-    { pool }: Pick<BackupPlace, "pool">,
+    place: GuardedPlace,
     task: (signal: AbortSignal) => Promise<T>,
     signal?: AbortSignal,
-    probeMs: number = PROBE_MS,
+    probeMs?: number,
   ): Promise<T> {
+    const { pool } = place;
     // Its mount point would take the data instead, and without the pool's encryption.
     if (!this.pools.includes(pool)) {
       throw new VirtxError("storage", msg`pool ${pool} is not mounted on this host`);
     }
-    const hung = new AbortController(), result = awaitedLater(task(alsoAbortedBy(signal, hung.signal)));
-    for (let probes = 0; !await settlesWithin(probeMs, result);) {
-      probes = (await this.probe([pool])).hung.length > 0 ? probes + 1 : 0;
-      if (probes < HUNG_PROBES) continue;
-      hung.abort(new VirtxError("storage_unavailable", msg`pool ${pool} has stopped answering`));
-      throw hung.signal.reason;
-    }
-    return await result;
+    return await this.writes.run(place, task, signal, probeMs);
+  }
+
+  /** How long a copy may make no progress while its pool takes writes. */
+  get stallMs(): number {
+    return this.#o.qemuImg.timeoutMs;
   }
 
   /** Undefined if it is not complete, or of a later version. */

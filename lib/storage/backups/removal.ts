@@ -158,15 +158,27 @@ export class BackupRemoval {
     if (alert === "" || alert?.includes(name)) await this.#o.integrity.review(vm, pool);
   }
 
-  /** Removes a directory that has no manifest. May be repeated. */
+  /**
+   * Removes a directory that has no manifest. May be repeated.
+   * @throws VirtxError vm_busy: an abandoned task may still write to it
+   */
   async discard(place: BackupPlace): Promise<void> {
-    const { tree } = this.#o;
-    if (!this.#o.catalog.pools.includes(place.pool) || (await tree.missing(directoryOf(place))).length > 0) {
-      return;
+    const { tree, catalog } = this.#o;
+    if (!catalog.pools.includes(place.pool)) return;
+    const isUnsettled = catalog.writes.isUnsettled(place);
+    const isMissing = (await tree.missing(directoryOf(place))).length > 0;
+    if (isUnsettled) {
+      throw new VirtxError(
+        "vm_busy",
+        msg`pool ${place.pool} has yet to finish a write of backup ${place.name}`,
+      );
     }
+    if (isMissing) return;
     const names = await tree.files.names(tree.at(directoryOf(place)));
     if (names.includes(MANIFEST)) return;
     await this.#o.catalog.guard(place, async () => {
+      // The host that has made it may still be waiting for the pool to rename its manifest.
+      if (!await catalog.directory(place).withdraw(MANIFEST)) return;
       // The marker goes last, since `sweep` recognizes the directory by it.
       names.sort((a, b) => Number(a === EXPIRED) - Number(b === EXPIRED));
       for (const name of names) await tree.files.unlink(this.#o.catalog.file(place, name));

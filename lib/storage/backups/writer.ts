@@ -149,7 +149,7 @@ export class BackupWriter {
     const unstage: NewBackupImage["unstage"] = async (signal, bandwidthMiB) => {
       if (!stage) return;
       await fill(await contentOf(files, file, "qcow2"), signal, bandwidthMiB);
-      await this.removeStage(stage, file);
+      await this.removeStage(place, stage, file);
     };
     const fillRanges: NewBackupImage["fillRanges"] = (content, ranges, signal, bandwidthMiB) =>
       this.#o.catalog.guard(
@@ -176,7 +176,7 @@ export class BackupWriter {
     const file = isInside
       ? catalog.file(place, `${diskFile(index)}.stage`)
       : tree.at(stageOf(stage.pool, place.vm, index));
-    await catalog.guard(stage, async () => {
+    await catalog.guard(isInside ? place : { pool: stage.pool, vm: place.vm }, async () => {
       await makeForGuests(tree, isInside ? directoryOf(place) : rootIn(stage.pool));
       await tree.files.unlink(file);
       await tree.files.create(file, PRIVATE_FILE);
@@ -186,8 +186,8 @@ export class BackupWriter {
     return file;
   }
 
-  async removeStage(stage: Stage, file: string): Promise<void> {
-    await this.#o.catalog.guard(stage, () => this.#o.tree.files.unlink(file));
+  async removeStage({ vm }: BackupPlace, { pool }: Stage, file: string): Promise<void> {
+    await this.#o.catalog.guard({ pool, vm }, () => this.#o.tree.files.unlink(file));
   }
 
   /** The space that the files of a backup take so far. */
@@ -224,7 +224,7 @@ export class BackupWriter {
         )
       ) {
         if ((await tree.missing(rootIn(pool))).length > 0) continue;
-        await this.#o.catalog.guard({ pool }, () => tree.files.unlink(tree.at(stageOf(pool, vm, index))));
+        await this.#o.catalog.guard({ pool, vm }, () => tree.files.unlink(tree.at(stageOf(pool, vm, index))));
       }
     }
   }
@@ -262,7 +262,7 @@ export class BackupWriter {
     for (const [index, disk] of disks.entries()) {
       const file = this.#o.catalog.file(place, diskFile(index));
       // What is not on the storage yet is in the page cache, and can be hashed during the flush.
-      await allInOrder([this.#o.catalog.guard(place, () => files.sync(file)), hash(diskFile(index))]);
+      await allInOrder([this.#o.catalog.guard(place, () => files.sync(file), signal), hash(diskFile(index))]);
       measured.push({ ...disk, ...await measureBackupImage(files, file) });
     }
     for (const name of STORED_STATE_FILES) {
@@ -286,7 +286,8 @@ export class BackupWriter {
     const content = encodeManifest(backup.manifest);
     await this.#o.catalog.guard(
       place,
-      () => this.#o.catalog.directory(place).write(MANIFEST, () => content, PRIVATE_FILE),
+      (signal) => this.#o.catalog.directory(place).publish(MANIFEST, content, PRIVATE_FILE, signal),
+      signal,
     );
     if (!earlier?.length || hasOtherName(earlier, backup)) await this.#o.catalog.announceRename(place.pool);
     return backup;

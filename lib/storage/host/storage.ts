@@ -30,6 +30,7 @@ import { NetworkPools } from "../network_pools.ts";
 import { QemuImg } from "../qemu_img.ts";
 import { PoolRoom } from "../pool_room.ts";
 import { Pools } from "../pools.ts";
+import { WriteProbes } from "../write_probes.ts";
 import { Seeds } from "../seed/seeds.ts";
 import { StateCopies } from "../state_copies.ts";
 import { TpmStates } from "../tpm_states.ts";
@@ -104,6 +105,7 @@ export class Storage {
   readonly leases: Leases;
   /** The file systems that are mounted below /vms/ds. */
   readonly pools: Pools;
+  readonly writeProbes: WriteProbes;
   /** Checks whether the files of a guest lead to other files of this host. */
   readonly reach: ImageReach;
   /** The free space of the pools. */
@@ -139,6 +141,7 @@ export class Storage {
     this.#mount = options.mount ?? ALWAYS_MOUNTED;
     this.leases = options.leases ?? new Leases(options);
     this.pools = new Pools(options);
+    this.writeProbes = new WriteProbes({ tree, pools: this.pools, hostUuid: options.hostUuid });
     this.#tree = new Tree(`${tree.root}/ds`, tree.files);
     this.devices = new BlockDevices(options.libc, options.blockDevices, options.deviceWorker);
     this.iscsi = new IscsiDisks({ ...options, allowed: this.devices.allowed });
@@ -211,6 +214,7 @@ export class Storage {
       new (await import("../backups/backup_store.ts")).BackupStore({
         ...tools,
         pools,
+        writeProbes: this.writeProbes,
         alerts,
         pins,
         tpm: this.tpm,

@@ -18,7 +18,7 @@ export async function* changesBetween(
   signal: AbortSignal,
 ): AsyncGenerator<readonly Range[]> {
   await using before = await images.open(earlier, { access: "read" });
-  await using after = await images.open(later, { access: "read" });
+  await using after = await images.open(later, { access: later.isUnlocked ? "peek" : "read" });
   for (const window of splitRange({ offset: 0, length: after.bytes }, WINDOW_BYTES)) {
     const length = Math.min(window.length, before.bytes - window.offset);
     const old = length > 0 ? await before.data({ ...window, length }, CLUSTER_BYTES) : [];

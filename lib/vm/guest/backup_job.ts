@@ -5,6 +5,7 @@ import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { delay } from "../../std/delay.ts";
+import { notify } from "../../std/notices.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 
@@ -34,19 +35,29 @@ export async function abortBackupJob(hypervisor: Hypervisor, uuid: string): Prom
   await backupJobEnded(hypervisor, uuid, AbortSignal.timeout(60_000));
 }
 
-/** Waits until a guest has no backup job, whatever its outcome. @param check throws to end the wait */
+/**
+ * Waits until a guest has no backup job, whatever its outcome.
+ * @param check throws to end the wait
+ * @param stallMs how long the job may make no progress
+ */
 export async function backupJobEnded(
   hypervisor: Hypervisor,
   uuid: string,
   signal: AbortSignal,
   control?: OperationControl,
   check?: () => Promise<void>,
+  stallMs: number = Infinity,
 ): Promise<void> {
+  let advance: { readonly bytes?: number | undefined; readonly at: number } = { at: performance.now() };
   const poll = patientPoll(hypervisor, async () => {
     const job = await hypervisor.job(uuid).catch(async (error) => {
       throw await hypervisor.isActive(uuid) ? error : new VirtxError("conflict", msg`the guest has ended`);
     });
     if (job?.operation !== JobOperation.backup) return "ended";
+    if (job.dataProcessed !== advance.bytes) {
+      advance = { bytes: job.dataProcessed, at: performance.now() };
+      notify(signal, { hasAdvanced: true });
+    }
     const [done = 0, total = 0] = [job.dataProcessed, job.dataTotal].map((bytes = 0) =>
       Math.ceil(bytes / 2 ** 20)
     );
@@ -58,6 +69,12 @@ export async function backupJobEnded(
       throw signal.reason instanceof VirtxError
         ? signal.reason
         : new VirtxError("timeout", msg`its job does not end`);
+    }
+    if (performance.now() - advance.at >= stallMs) {
+      throw new VirtxError(
+        "timeout",
+        msg`QEMU made no progress for ${stallMs / 1_000} s (provision-timeout)`,
+      );
     }
     if (performance.now() - checked >= RESERVE_MS) {
       await check?.();

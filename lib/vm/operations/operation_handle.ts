@@ -85,7 +85,7 @@ export class OperationHandle implements WorkflowControl {
   constructor(readonly checkpoint: WorkflowControl["checkpoint"] = () => Promise.resolve()) {
     onNotice(this.signal, (notice) => {
       if ("warning" in notice) this.warn(notice.warning);
-      else this.#waitsFor = notice.waitsFor;
+      else if ("waitsFor" in notice) this.#waitsFor = notice.waitsFor;
     });
   }
 

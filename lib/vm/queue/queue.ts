@@ -136,6 +136,12 @@ export class VmQueue {
     return this.#running(vm).some(({ kind }) => holdsLock(kind));
   }
 
+  /** Whether work that is no schedule's waits for the VM. */
+  isAwaited(vm: string): boolean {
+    return this.#lanes.get(vm)?.waiting.values()
+      .some(({ origin, reservation }) => origin !== "schedule" && reservation === undefined) ?? false;
+  }
+
   /** What runs, and what waits, in the order in which it would begin. */
   list(vm: string): {
     readonly running: readonly Blocker[];

@@ -13,6 +13,7 @@ import type { ChangePlan } from "../changes/change_plan.ts";
 import type { Changes } from "../changes/changes.ts";
 import type { LiveCloning, LiveRead, TemporarySnapshot } from "../changes/clones.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
+import { isCollision } from "../operations/collision.ts";
 import { LayeredVm } from "./layered_vm.ts";
 import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
 import { ACTIVITIES, checkTemporary, removeTemporary, takeTemporary } from "./temporary.ts";
@@ -21,6 +22,9 @@ import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
 import { allWarnings, type MessageLike, msg, safe } from "../../model/message.ts";
 import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
+import { isDefect } from "../../diagnostics/defect.ts";
+import { VirtxError } from "../../model/error.ts";
+import { unlessDisowned } from "../queue/disowning.ts";
 import type { RunningWork } from "../queue/queue.ts";
 
 const NOT_FROZEN = "the original's file systems were not frozen, so the disks are only crash-consistent";
@@ -90,7 +94,28 @@ export class LiveClones implements LiveCloning {
     });
   }
 
+  /** A disowned copy frees the original. Its caller still waits for it, since it may write until it ends. */
   async read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T> {
+    const cannot = msg`Cannot ${this.o.vms.what(request.uuid, request.verb)}`;
+    let copying: Promise<T> | undefined;
+    try {
+      return await this.#read(request, (snapshot) => {
+        const { signal } = snapshot;
+        const check = async (): Promise<undefined> => {
+          await snapshot.check();
+          if (signal.aborted) throw VirtxError.wrap(signal.reason, cannot);
+        };
+        copying = task({ ...snapshot, check });
+        return unlessDisowned(copying, signal, cannot);
+      });
+    } catch (error) {
+      if (copying === undefined || isDefect(error)) throw error;
+      // One that had passed its check is complete. An unsettled change says more than the interruption.
+      return await copying.catch((own) => Promise.reject(isCollision(own) ? error : own));
+    }
+  }
+
+  async #read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T> {
     const { work } = this.o;
     const { uuid, verb, control, purpose = "clone" } = request;
     let hasBegun = false;

@@ -80,7 +80,8 @@ export async function beginScratchCopy(o: ScratchCopyOptions, request: LiveRead)
     isCopying = true;
   }, control);
   const ended: ScratchCopy["ended"] = async (signal) => {
-    await backupJobEnded(hypervisor, uuid, signal, control, () => storage.room.requireLeft("", 1));
+    const requireRoom = (): Promise<void> => storage.room.requireLeft("", 1);
+    await backupJobEnded(hypervisor, uuid, signal, control, requireRoom, storage.qemuImg.timeoutMs);
     isCopying = false;
     await requireSuccess();
     return new Map(

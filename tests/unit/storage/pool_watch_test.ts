@@ -13,6 +13,7 @@ import { delay } from "../../../lib/std/delay.ts";
 import { NfsTwins } from "../../../lib/storage/nfs_twins.ts";
 import { PoolWatch } from "../../../lib/storage/pool_watch.ts";
 import { Pools } from "../../../lib/storage/pools.ts";
+import type { WriteState } from "../../../lib/storage/write_probes.ts";
 import { type LogLine, recordingLogger } from "../../support/api_fixture.ts";
 import { SharedStorage } from "../../support/shared_storage.ts";
 
@@ -34,6 +35,7 @@ class Host implements Disposable {
   readonly answers = new Map<string, Promise<FileSystemFacts | undefined>>();
   /** The same, for each question anew. */
   slow: (path: string) => Promise<FileSystemFacts> | undefined = () => undefined;
+  writes: WriteState = { pendingMs: 0, fault: undefined, wasWritable: false };
   readonly health = new Health();
   readonly lines: LogLine[] = [];
   readonly watch: PoolWatch;
@@ -65,6 +67,7 @@ class Host implements Disposable {
         assignedHost: () => Promise.resolve(undefined),
         failures: () => Promise.resolve([]),
       }),
+      writeProbes: { probe: () => ({ ended: Promise.resolve() }), stateOf: () => this.writes, detach() {} },
       fault: () => this.fault,
       leaseTimeoutS: () => 10,
       gfs2StallS: () => Promise.resolve(this.gfs2StallS),
@@ -269,4 +272,19 @@ Deno.test("hosts find out by themselves that they have one NFS client ID", async
   clients.clear();
   await reasons();
   assert.deepEqual([...Deno.readDirSync(shared.tree.at(".virtxd/nfs-clients"))], []);
+});
+
+Deno.test("a pool that takes no writes is a problem, unless it has always been read-only", async () => {
+  using host = await Host.start();
+  const stateWith = async (writes: Partial<WriteState>): Promise<readonly unknown[]> => {
+    host.writes = { pendingMs: 0, fault: undefined, wasWritable: true, ...writes };
+    const view = await host.watch.lookAt("/vms/ds/fast");
+    return [view?.fault?.health, host.health.conditions.some(({ code }) => code === "pool_unavailable")];
+  };
+  const readOnly = { health: "read_only", reason: "it is read-only" } as const;
+  assert.deepEqual(await stateWith({ pendingMs: 10_000 }), [undefined, false]);
+  assert.deepEqual(await stateWith({ pendingMs: 30_000 }), ["silent", true]);
+  assert.deepEqual(await stateWith({ fault: readOnly, wasWritable: false }), ["read_only", false]);
+  assert.deepEqual(await stateWith({ fault: readOnly }), ["read_only", true]);
+  assert.deepEqual(await stateWith({}), [undefined, false]);
 });

@@ -37,12 +37,14 @@ import type { Clock } from "../../../std/clock.ts";
 import { parseIfJson } from "../../../std/json.ts";
 import type { BackupPlace, BackupStore, StoredBackup } from "../../../storage/backups/backup_store.ts";
 import { oldestFirst } from "../../../storage/backups/catalog.ts";
+import type { Urgency } from "../../../storage/backups/write_guard.ts";
 import type { GuestDrive, GuestFiles } from "../../../storage/guest_files.ts";
 import { toMiB } from "../../../storage/image.ts";
 import type { Storage } from "../../../storage/host/storage.ts";
 import { storedVmdef } from "../../../storage/stored_vmdef.ts";
 import { Original, type OriginalOptions } from "../../../vm/changes/clones.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
+import { isCollision } from "../../../vm/operations/collision.ts";
 import { endGuestBackup, type GuestBackupPlan, type PlannedBackupDisk } from "./guest_backup.ts";
 import { alsoAbortedBy } from "../../../std/notices.ts";
 import { saveMachineState } from "../../../vm/changes/machine_state.ts";
@@ -75,6 +77,7 @@ import { diskBudget } from "../../../model/access/quota_error.ts";
 import { allWarnings, mention, type Message, type MessageLike, msg, safe } from "../../../model/message.ts";
 import { labelBackup } from "../../../storage/backups/labels.ts";
 import type { RunningWork, VmQueue } from "../../../vm/queue/queue.ts";
+import { unlessDisowned } from "../../../vm/queue/disowning.ts";
 import { confirmRight } from "../../../access/waiting_change.ts";
 import type { ClusterPlatform } from "../../../host/cluster_platform.ts";
 import { lostRangesNotes } from "../model/restore/salvage_losses.ts";
@@ -217,7 +220,11 @@ export class Backups implements BackupUseCases {
       const signal = alsoAbortedBy(control?.signal, running.signal, work.closing);
       const run: Run = { running, signal, snapshot: "none" };
       try {
-        return await this.#copyOrRepeat(uuid, request, run, control);
+        const copy = store.writes.withUrgency(
+          () => signal.aborted,
+          () => this.#copyOrRepeat(uuid, request, run, control),
+        );
+        return await unlessDisowned(copy, signal, msg`Cannot ${what}`);
       } finally {
         await this.#room.release(uuid);
         await this.#end(uuid, run, control).catch((error) =>
@@ -268,11 +275,16 @@ export class Backups implements BackupUseCases {
     options: Mode & { readonly signal?: AbortSignal },
     task: () => Promise<T>,
   ): Promise<T> {
-    const { vms, work, holders } = this.#o;
+    const { vms, work, holders, store, queue } = this.#o;
+    const { signal } = options;
+    const cannot = msg`Cannot ${vms.what(uuid, VERB)}`;
+    const urgency: Urgency = (isPoolStalled) => signal?.aborted || queue.isAwaited(uuid) && isPoolStalled();
     return work.onStorage(uuid, VERB, async () => {
+      // A backup that was disowned may come here at any time.
+      if (signal?.aborted) throw VirtxError.wrap(signal.reason, cannot);
       await vms.require(uuid, VERB, original ? OFF : [Runstate.running]);
       await holders.require(uuid, VERB, options);
-      return await onStorage(msg`Cannot ${vms.what(uuid, VERB)}`, task);
+      return await onStorage(cannot, () => store.writes.withUrgency(urgency, task));
     }, options);
   }
 
@@ -300,8 +312,8 @@ export class Backups implements BackupUseCases {
       if (isComplete) this.tracking.remember(uuid, mark.id);
       await store.discardStages({ vm: uuid, pool: mark.pool }, mark.stages);
       for (const { pool, name } of [mark, ...mark.abandoned]) {
-        await store.discard({ vm: uuid, pool, name }).catch((error) => {
-          if (!abandoned || !isHung(error)) throw error;
+        await this.#discard({ vm: uuid, pool, name }).catch((error) => {
+          if (!abandoned || !isHung(error) && !isCollision(error)) throw error;
           abandoned.push({ pool, name });
         });
       }
@@ -310,6 +322,13 @@ export class Backups implements BackupUseCases {
     }
     await hypervisor.setMetadata(uuid, markChange("backup", undefined));
     await vms.refresh(uuid);
+  }
+
+  /** The VM's lock is held meanwhile. The mark makes the recovery repeat it, so nobody has to wait for it. */
+  #discard(place: BackupPlace): Promise<void> {
+    const { store, queue } = this.#o;
+    const urgency: Urgency = (isPoolStalled) => queue.isAwaited(place.vm) || isPoolStalled();
+    return store.writes.withUrgency(urgency, () => store.discard(place));
   }
 
   async delete(vm: string, name: string, mode: Mode = {}): Promise<void> {
@@ -524,11 +543,13 @@ export class Backups implements BackupUseCases {
     try {
       return await this.#copy(uuid, request, run, control);
     } catch (error) {
+      if (run.signal.aborted) throw error;
       const { cause } = Object(error);
       if (cause instanceof ChainDiffers) {
         log.warn("backups differ from their disk", { vm: uuid, reason: cause.message });
         control?.warn(msg`${errorDetail(cause)}, so it was copied in full`);
         await lockDisks(run);
+        if (run.signal.aborted) throw VirtxError.wrap(run.signal.reason, errorDetail(cause));
         run.running.changeKind("backup");
         return await this.#copyOrRepeat(uuid, { ...request, compareEvery: undefined }, run, control);
       }
@@ -557,7 +578,8 @@ export class Backups implements BackupUseCases {
     const { plan, references, started } = await underLock(async () => {
       const plan = {
         ...await this.#planAndMark(uuid, request, original, control),
-        onJobEnded: () => run.running.changeKind("backup-store"),
+        // The cleanup of a backup that was disowned has the VM's lock, and has to keep it.
+        onJobEnded: () => void (signal.aborted || run.running.changeKind("backup-store")),
       };
       if (original) return { plan };
       const disks = run.snapshot === "failed" ? undefined : await planSnapshotBackup(this.#o, plan, control);

@@ -127,7 +127,7 @@ export async function compareWithDisks(
     }
     checked[index] = { ...disk, uncompared: 0 };
   }
-  for (const { stage, file } of copies) await store.removeStage(stage, file);
+  for (const { stage, file } of copies) await store.removeStage(place, stage, file);
   if (differing !== undefined) throw new ChainDiffers(differing);
   return checked;
 }

@@ -243,7 +243,7 @@ export function guestCopyWaiter(
   return async (signal) => {
     await store.guard(
       place,
-      (signal) => backupJobEnded(hypervisor, place.vm, signal, control, requireReserve),
+      (signal) => backupJobEnded(hypervisor, place.vm, signal, control, requireReserve, store.stallMs),
       signal,
     );
     await requireSuccess();

@@ -64,12 +64,23 @@ export async function planStoppedDisks(
   original: Original,
 ): Promise<readonly StoppedDisk[]> {
   const devices = guestDisks(plan.live);
-  return await Array.fromAsync(await original.contents(plan.paths), async (content, index) => {
+  return await Array.fromAsync(await original.contents(plan.paths), async (locked, index) => {
+    const content = await withoutLocks(o, locked);
     const path = plan.paths[index] ?? "";
     const { target = "", tracked } = devices.find((device) => device.path === path) ?? {};
     const disk = await planDisk(o, plan, { path, target, tracked, content, mib: content.physicalMiB });
     return await withoutNeedlessBitmap(o, plan, disk);
   });
+}
+
+/**
+ * A qemu-img that hangs in the backup's pool cannot be killed, and its locks would keep the VM from starting.
+ * A later writer shows in the times of the files. One that is there already is left to the locks, and so is
+ * a device, which has no such times.
+ */
+async function withoutLocks({ store }: Options, content: MeasuredContent): Promise<MeasuredContent> {
+  if (content.isDevice || content.remote) return content;
+  return await store.tree.files.isLocked(content.file) === false ? { ...content, isUnlocked: true } : content;
 }
 
 /**

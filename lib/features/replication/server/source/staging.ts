@@ -46,7 +46,7 @@ export async function sweepStages(site: Site, pool: string): Promise<void> {
  * @returns a function that waits for the copy, and needs no lock
  */
 export async function beginStaging(
-  { hypervisor }: Site,
+  { hypervisor, storage }: Site,
   vm: string,
   disks: readonly StagedDisk[],
   captureId: string,
@@ -57,7 +57,7 @@ export async function beginStaging(
   const bases = copies.map(({ since, target }) => ({ name: since, disk: target }));
   await hypervisor.backups.begin(vm, backupXml(copies), checkpointsOf(captureId, disks), bases);
   return async (signal) => {
-    await backupJobEnded(hypervisor, vm, signal);
+    await backupJobEnded(hypervisor, vm, signal, undefined, undefined, storage.qemuImg.timeoutMs);
     const job = await hypervisor.migrations.completed(vm);
     const isSameGuest = hypervisor.qemuPid(vm, name) === pid;
     if (isSameGuest && job?.operation === JobOperation.backup && job.type === JobType.completed) return;
