@@ -34,7 +34,13 @@ export interface StorageServices {
   readonly networkPools?: NetworkPoolUseCases;
   readonly poolChecks?: Pick<
     PoolChecking,
-    "probe" | "failedChecks" | "isBackupsOnly" | "isMountPoint" | "assignHost" | "nfsMounts"
+    | "probe"
+    | "failedChecks"
+    | "isBackupsOnly"
+    | "isMountPoint"
+    | "assignHost"
+    | "nfsMounts"
+    | "removalWarning"
   >;
   readonly poolFiles?: PoolFileUseCases;
   readonly iscsiSessions?: IscsiSessionUseCases;

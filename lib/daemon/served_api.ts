@@ -118,6 +118,7 @@ export async function serveApi(
       isMountPoint: (path) => storage.pools.isMountPoint(path),
       assignHost: (path, host) => storage.pools.assignHost(path, host),
       nfsMounts: () => parts.features.apiPorts.nfsMounts?.(),
+      removalWarning: (path) => parts.features.apiPorts.poolRemovalWarning?.(path),
     },
     poolFiles: lazyPoolFiles(held, context, parts),
     iscsiSessions: new IscsiSessions({

@@ -97,6 +97,8 @@ export interface ApiPorts {
   networkSetup?: NetworkSetup;
   teamClaims?: TeamClaims;
   nfsMounts?: () => Promise<NfsMounts>;
+  /** What would stop working without a pool. */
+  poolRemovalWarning?: (pool: string) => MessageLike | undefined;
   guestPorts?: GuestPorts;
   /** Ends the login of a request's sender at all hosts. Returns a warning if it could not. */
   signOut?: (exchange: Exchange) => Promise<MessageLike | undefined>;

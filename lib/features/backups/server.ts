@@ -24,6 +24,7 @@ import { addTrackingOperation, bitmapRelease } from "./routes/tracking.ts";
 import { addVaultProtocolOperations } from "./routes/vault_protocol.ts";
 import { addVaultOperations } from "./routes/vaults.ts";
 import { BackupsBesideDisks } from "./server/beside_disks.ts";
+import { NeededPools } from "./server/needed_pools.ts";
 import { addBackupMetrics } from "./server/metrics.ts";
 import { BACKUP_JOBS, BACKUP_TARGETS, VAULTS } from "./server/objects.ts";
 import type { Track } from "./server/plans.ts";
@@ -160,7 +161,7 @@ function vaultHost({ core, context: { credentials, config } }: FeatureHost): Vau
 }
 
 function registerJobs(
-  { core, context: { log, health }, every, on }: FeatureHost,
+  { core, context: { log, health }, apiPorts, every, on }: FeatureHost,
   service: BackupService,
   vaults: VaultService,
 ): void {
@@ -201,6 +202,20 @@ function registerJobs(
   every(15_000, "look for backups beside the disks", async () => {
     if (await storage.refusal({ atGlance: true }) !== undefined) return;
     await besideDisks.report(service.objects.backupJobs.cached.values());
+  });
+  const neededPools = new NeededPools({
+    hostUuid: core.hostUuid,
+    inventory: core.inventory,
+    domains: () => core.monitor.domains(),
+    jobs: () => service.objects.backupJobs.cached.values(),
+    vaults: () => vaults.objects.cached.values(),
+    views: () => core.poolWatch.list(),
+    health,
+  });
+  apiPorts.poolRemovalWarning = (pool) => neededPools.warningFor(pool);
+  every(15_000, "look for missing backup pools", async () => {
+    // Without /vms all pools are gone, and its own problem says so.
+    if (await storage.refusal({ atGlance: true }) === undefined) neededPools.report();
   });
   every(15_000, "look for damaged backups", async () => {
     if (await storage.refusal({ atGlance: true }) !== undefined) return;

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { amount } from "../../cli/output/human.ts";
+import { healthWord } from "../../cli/views/pool_words.ts";
 import { ask } from "../live/api.ts";
 import { useJson } from "../live/answers.ts";
 import { cluster } from "../live/store.ts";
@@ -41,11 +42,18 @@ export function defaultPoolOf(choices: Choices): string {
 
 /** A working pool that is only for backups, or else /vms. Any other may be meant for disks. */
 function bestForBackupsFirst(pools: readonly Pool[]): readonly Pool[] {
-  const rankOf = ({ path, backups_only, free }: Pool): number =>
-    backups_only && free !== undefined ? -free : path === SHARED_ROOT ? 1 : 2;
+  const rankOf = (pool: Pool): number =>
+    pool.backups_only && isWorking(pool) ? -(pool.free ?? 0) : pool.path === SHARED_ROOT ? 1 : 2;
   return pools.toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
-function choiceOf({ path, free }: Pool): Choices[number] {
+/** A pool that is gone keeps its last free space, so that says nothing. */
+function isWorking({ hosts }: Pool): boolean {
+  return hosts.some(({ health }) => health === "ok");
+}
+
+function choiceOf(pool: Pool): Choices[number] {
+  const { path, free, health } = pool;
+  if (!isWorking(pool)) return [path, `${path} (${healthWord(health)})`];
   return [path, free === undefined ? path : `${path} (${amount(free)} free)`];
 }

@@ -60,6 +60,7 @@ export interface PoolChecking extends PoolLookup {
   /** See Pools.assignHost. */
   readonly assignHost: (path: string, host: string | undefined) => Promise<void>;
   readonly nfsMounts?: () => Promise<NfsMounts> | undefined;
+  readonly removalWarning?: (path: string) => MessageLike | undefined;
 }
 
 /** Operations that add, check and forget pools of files. */
@@ -293,13 +294,14 @@ async function requireNoDisks(o: PoolChecking, exchange: Exchange, path: string)
   throw new VirtxError("conflict", msg`Cannot add pool ${path} for backups: VMs have disks there: ${names}`);
 }
 
+/** @returns a warning */
 async function forget(
   o: PoolChecking,
   exchange: Exchange,
   uuid: string,
   force: boolean,
   mode: Mode = {},
-): Promise<void> {
+): Promise<MessageLike | void> {
   const list = await collect(o, exchange);
   const ofVolumes = list.lvm.find((pool) => pool.uuid === uuid);
   if (ofVolumes !== undefined) return await forgetVolumePool(o, ofVolumes, force, mode);
@@ -327,10 +329,12 @@ async function forget(
     throw refuse(msg`it is not known whether ${names} uses it; try again later, or force it`);
   }
   if (inNetworkPool(path)) return await o.networkPools?.forget(path, force, mode);
-  if (mode.isDryRun) return;
+  const warning = o.removalWarning?.(path);
+  if (mode.isDryRun) return warning;
   await mounts?.unmount(path, owners);
   await dropRecords(o, path);
   if (owners.length > 0 && missing.length === 0) await mounts?.removeMountPoint(path);
+  return warning;
 }
 
 /** For a pool that no host has mounted. */

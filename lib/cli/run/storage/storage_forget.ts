@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { showWarning } from "../../changes/answer_warning.ts";
 import { findPool, isPool } from "../../../client/pools.ts";
 import type { PoolItem } from "../../../client/storage.ts";
 import { inNetworkPool } from "../../../model/storage/disk_ref.ts";
@@ -25,11 +26,12 @@ export async function forgetPool(
   { uuid, name, kind }: PoolItem,
   force: boolean,
 ): Promise<ExitCode> {
-  await (await context.cluster()).call("DELETE /storage/{uuid}", {
+  const reply = await (await context.cluster()).send("DELETE /storage/{uuid}", {
     uuid,
     query: { force },
     timeoutMs: UNMOUNT_MS,
   });
+  showWarning(context, reply);
   context.printer.done(
     { name, uuid },
     inNetworkPool(name)
