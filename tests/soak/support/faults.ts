@@ -12,6 +12,8 @@ const MINUTE_MS = 60_000;
 const RESTART_DELAY_MS = 150_000;
 /** A replica is reported as late when it is this old. */
 const REPLICA_LATE_MS = 5 * MINUTE_MS;
+/** 10 s to disown a backup, and the rest for the restart itself on a busy machine. */
+const FROZEN_RESTART_MS = 30_000;
 
 /** What the failure of a host or of its libvirt can do to the work that it has. */
 const FAILED_WORK = ["backup_failed", "backup_upload_failed", "snapshot_failed", "vault_pull_failed"];
@@ -69,6 +71,25 @@ export const FAULTS: readonly Fault[] = [
       await resolved(pool, backup);
       await scene.run("a", "virtx vm update web --backup-test none");
       await resolved(drill);
+    },
+  },
+  {
+    name: "a pool that takes no writes",
+    minutes: 4,
+    isOutage: true,
+    codes: ["pool_unavailable", "disk_work_stuck", "backup_late", ...FAILED_WORK],
+    async inject({ scene, journal, announced, resolved }) {
+      const pool: Expected = { site: "a", code: "pool_unavailable", text: new RegExp(POOL) };
+      await startLongBackup(scene);
+      {
+        await using _frozen = await freezePool(scene);
+        const began = Date.now();
+        await scene.run("a", "virtx vm restart big --force");
+        const tookMs = Date.now() - began;
+        if (tookMs > FROZEN_RESTART_MS) journal.violation(`the restart of big has taken ${tookMs} ms`);
+        await announced(pool);
+      }
+      await resolved(pool);
     },
   },
   {
@@ -209,6 +230,14 @@ async function fillPool(scene: Scene): Promise<AsyncDisposable> {
       await host.exec(["rm", `${POOL}/filler`]);
     },
   };
+}
+
+/** The hosts share the kernel, so their mounts of the pool's image are one file system. */
+async function freezePool(scene: Scene): Promise<AsyncDisposable> {
+  const host = scene.host(1);
+  // Without the mount, fsfreeze would freeze the machine's own file system.
+  await host.exec(["/bin/sh", "-c", "mountpoint -q /mnt/pool && fsfreeze --freeze /mnt/pool"]);
+  return { [Symbol.asyncDispose]: async () => void await host.exec(["fsfreeze", "--unfreeze", "/mnt/pool"]) };
 }
 
 /** Brings VMs back to a host, if rebalancing has moved them. */
