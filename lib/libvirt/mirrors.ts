@@ -6,6 +6,7 @@ import { BlockCopyFlag, PIVOT } from "./bindings/constants.ts";
 import type { Domain } from "./bindings/domain.ts";
 import type { Libvirt } from "./bindings/ffi.ts";
 import { cString } from "./bindings/memory.ts";
+import { type BlockStats, disksOf } from "./bindings/stats.ts";
 import type { Scheduler } from "./calls/scheduler.ts";
 import { blockStatistics, unblockStatistics } from "./statistics_block.ts";
 
@@ -168,6 +169,17 @@ export class Mirrors {
   async allocatedBytes(uuid: string, disk: string): Promise<number> {
     const info = await this.#scheduler.change("measure a disk of", uuid, (domain) => domain.blockInfo(disk));
     return info.allocation;
+  }
+
+  /** virDomainListGetStats: the files that a guest writes to, if any. They have no sizes if it is busy. */
+  async images(uuid: string): Promise<readonly BlockStats[]> {
+    if (!this.mayReadStatistics(uuid)) return [];
+    const { block } = await this.#scheduler.change(
+      "measure the disks of",
+      uuid,
+      (domain) => domain.use(disksOf),
+    );
+    return block;
   }
 
   /** virDomainBlockJobAbort: the guest goes on with the copy. libvirt changes the definition, too. */

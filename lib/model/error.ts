@@ -164,3 +164,7 @@ export async function orRefusal<T>(answer: Promise<T>): Promise<T | VirtxError> 
 export function orFailure<T>(answer: Promise<T>): Promise<T | VirtxError> {
   return answer.catch((error) => error instanceof VirtxError ? error : Promise.reject(error));
 }
+
+export function isNoSpace(error: unknown): error is VirtxError {
+  return error instanceof VirtxError && error.code === "no_space";
+}

@@ -200,6 +200,8 @@ export interface Files {
   punchZeros(path: string, descriptor: number, from: number): Promise<number | undefined>;
   /** See allocate. @param descriptor from {@link lock} */
   allocate(path: string, descriptor: number, bytes: number): Promise<void>;
+  /** See reserve. */
+  reserve(path: string, bytes: number): Promise<boolean>;
   /** See Libc. */
   isLocked(path: string): Promise<boolean | undefined>;
 
@@ -288,6 +290,7 @@ export const CALL_KINDS: Readonly<Record<FileCall, CallKind>> = {
   dataExtents: "bulk",
   punchZeros: "bulk",
   allocate: "bulk",
+  reserve: "bulk",
   // Locks wait for the whole grace period of an NFS server that has restarted.
   lock: "bulk",
   unlock: "bulk",

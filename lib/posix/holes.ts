@@ -15,6 +15,7 @@ const SYMBOLS = {
 const SEEK_DATA = 3, KEEP_SIZE = 1, PUNCH_HOLE = 2;
 const SEEK_HOLE = 4;
 const READ_ONLY_CLOEXEC = 0o2_000_000;
+const WRITE_ONLY_CLOEXEC = 0o2_000_001;
 /** The size of a cluster of qcow2. Smaller holes would only fragment the file. */
 const BLOCK_BYTES = 65_536;
 /** How much one call reads. */
@@ -93,6 +94,22 @@ export async function allocate(descriptor: number, bytes: number): Promise<void>
     "storage",
     "its file system is full, or cannot reserve space; NFS can from version 4.2",
   );
+}
+
+/**
+ * Like {@link allocate}, for a file that a guest may be writing to, and so without its lock.
+ * @returns false if the file cannot be opened, or its file system is full or cannot reserve space
+ */
+export async function reserve(path: string, bytes: number): Promise<boolean> {
+  using library = openLibc(SYMBOLS);
+  const { open, close, fallocate } = library.symbols;
+  const descriptor = await open(new TextEncoder().encode(`${path}\0`), WRITE_ONLY_CLOEXEC);
+  if (descriptor < 0) return false;
+  try {
+    return await fallocate(descriptor, 0, 0n, BigInt(bytes)) === 0;
+  } finally {
+    await close(descriptor);
+  }
 }
 
 /** The runs of blocks with only zeros: the first block of each, and the block after it. */

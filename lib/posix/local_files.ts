@@ -3,7 +3,7 @@ import { type DirectoryEntries, directoryEntries } from "./directory_entries.ts"
 import { errnoCode, PosixError } from "./errno.ts";
 import { type FileProgram, FilePrograms, type ProgramEnd } from "./file_programs.ts";
 import { runSteps } from "./file_steps.ts";
-import { allocate, dataExtents, punchZeros } from "./holes.ts";
+import { allocate, dataExtents, punchZeros, reserve } from "./holes.ts";
 import {
   type FileFacts,
   type FileKind,
@@ -400,6 +400,10 @@ export class LocalFiles implements Files {
 
   async allocate(_path: string, descriptor: number, bytes: number): Promise<void> {
     await allocate(descriptor, bytes);
+  }
+
+  async reserve(path: string, bytes: number): Promise<boolean> {
+    return await reserve(path, bytes);
   }
 
   async dataExtents(path: string, from: number): ReturnType<Files["dataExtents"]> {

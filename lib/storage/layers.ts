@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Extent } from "../model/api.gen.ts";
-import { ignoring, VirtxError } from "../model/error.ts";
+import { ignoring, isNoSpace, VirtxError } from "../model/error.ts";
 import { mention, msg } from "../model/message.ts";
 import { isOwnBitmap } from "../model/storage/bitmap_names.ts";
 import { isHostFile } from "../model/storage/disk_ref.ts";
@@ -17,6 +17,7 @@ import { inspectImage, toMiB } from "./image.ts";
 import type { ImageDrafts } from "./image_drafts.ts";
 import { findLayers } from "./layer_search.ts";
 import { locateImage, nameBelowRoot, splitName } from "./location.ts";
+import { bytesToAllocate } from "./merge_size.ts";
 import type { PoolRoom } from "./pool_room.ts";
 import type { Pools } from "./pools.ts";
 import { Qcow2Reader } from "./qcow2_reader.ts";
@@ -33,6 +34,15 @@ const HEADERS_BYTES = 4 << 20;
 const SECTOR_BYTES = 512;
 /** How much of a disk one list of changes covers. */
 const CHANGES_WINDOW_BYTES = 2 ** 30;
+
+/** The largest that the file of a qcow2 image gets, in MiB. */
+export function fullImageMiB(diskBytes: number): number {
+  return toMiB(fullImageBytes(diskBytes));
+}
+
+function fullImageBytes(diskBytes: number): number {
+  return diskBytes + Math.ceil(diskBytes * TABLES_SHARE) + HEADERS_BYTES;
+}
 
 /** Lists the changed parts of a disk, window by window. Within a window they may overlap. */
 export type RecordedChanges = () => AsyncGenerator<readonly Extent[]>;
@@ -184,6 +194,31 @@ export class Layers {
       this.physicalMiB(layer),
     ]);
     return await this.promiseRoom(parent, Math.min(layerMiB, toMiB(bytes) - parentMiB));
+  }
+
+  /**
+   * The same for a layer whose room is reserved, so that its size says little. If that size does not fit,
+   * only the clusters count that its parent lacks. The merge of rewritten data then needs no room at all.
+   */
+  async promiseRoomToMergeReserved(chain: readonly string[]): Promise<AsyncDisposable> {
+    try {
+      return await this.promiseRoomToMerge(chain);
+    } catch (error) {
+      if (!isNoSpace(error)) throw error;
+      const { file, bases: [parent] = [] } = await this.content(chain);
+      const bytes = parent && await bytesToAllocate(this.#files, file, parent).catch(ignoring("invalid"));
+      if (bytes === undefined) throw error;
+      return await this.promiseRoom(chain[1] ?? "", toMiB(bytes));
+    }
+  }
+
+  /**
+   * Allocates the start of a layer, which a guest may have open. It never shrinks, and its data stays.
+   * @returns false if its file system does not do that
+   */
+  async reserve(path: string, mib: number): Promise<boolean> {
+    const file = await this.find(path);
+    return file !== undefined && await this.#files.reserve(file, mib * 2 ** 20);
   }
 
   /** Writes the first layer of a chain into the second. The first reads the same at every moment. */
@@ -351,7 +386,7 @@ export class Layers {
   /** Makes a disk without layers thick. qcow2 puts new clusters into the unused end of its file. */
   async allocate(path: string): Promise<void> {
     const { file, bytes, format } = await this.content([path]);
-    const total = format === "qcow2" ? bytes + Math.ceil(bytes * TABLES_SHARE) + HEADERS_BYTES : bytes;
+    const total = format === "qcow2" ? fullImageBytes(bytes) : bytes;
     await this.requireRoom(path, toMiB(total) - await this.physicalMiB(path));
     const lock = await this.#lock(path, file);
     try {

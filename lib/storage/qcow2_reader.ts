@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { msg } from "../model/message.ts";
+import { endOf, type Range } from "../model/storage/disk_ranges.ts";
 import type { Files } from "../posix/files.ts";
 import { release } from "../std/bytes.ts";
 import { inspectImage } from "./image.ts";
@@ -17,6 +18,8 @@ const ZSTD = 8n;
 /** The incompatible feature by which entries have another form. */
 const EXTENDED_L2 = 16n;
 const ENTRY_BYTES = 8;
+/** With that feature, each entry is followed by bitmaps for so many parts of its cluster. */
+const SUBCLUSTERS = 32;
 export const SECTOR_BYTES = 512;
 /** Compressed clusters are small, so several are read at once. */
 const READ_AHEAD_BYTES = 256 << 10;
@@ -173,6 +176,53 @@ export class Qcow2Reader {
       first += count;
     }
     return runs;
+  }
+
+  /** How much of the disk one L2 table covers. */
+  get tableSpanBytes(): number {
+    return this.clusterBytes / this.#entryBytes * this.clusterBytes;
+  }
+
+  /** The space that a first write takes at least. */
+  get allocationBytes(): number {
+    return this.hasSubclusters ? this.clusterBytes / SUBCLUSTERS : this.clusterBytes;
+  }
+
+  get #entryBytes(): number {
+    return this.hasSubclusters ? 2 * ENTRY_BYTES : ENTRY_BYTES;
+  }
+
+  /**
+   * The parts of the disk whose data can be overwritten in place, in order, from the L2 tables that overlap
+   * a range. It also knows subclusters ("Extended L2 Entries").
+   */
+  async storedRanges(range: Range): Promise<readonly Range[]> {
+    const { clusterBytes, tableSpanBytes, allocationBytes } = this;
+    const ranges: { offset: number; length: number }[] = [];
+    for (
+      let table = Math.floor(range.offset / tableSpanBytes);
+      table * tableSpanBytes < endOf(range);
+      table++
+    ) {
+      const at = this.tables[table];
+      if (!at) continue;
+      const entries = viewOf(await this.read(clusterBytes, at));
+      if (entries.byteLength < clusterBytes) throw unreadable();
+      for (let position = 0; position < clusterBytes; position += this.#entryBytes) {
+        const high = entries.getUint32(position);
+        const low = entries.getUint32(position + 4);
+        if (high === 0 && low === 0 || high & COMPRESSED_HIGH || low & 1) continue;
+        let offset = table * tableSpanBytes + position / this.#entryBytes * clusterBytes;
+        let parts = this.hasSubclusters ? entries.getUint32(position + 12) : 1;
+        for (; parts !== 0; parts >>>= 1, offset += allocationBytes) {
+          if (!(parts & 1)) continue;
+          const last = ranges.at(-1);
+          if (last && endOf(last) === offset) last.length += allocationBytes;
+          else ranges.push({ offset, length: allocationBytes });
+        }
+      }
+    }
+    return ranges;
   }
 
   /** Puts what the file has into the bytes of a disk that begin at `start`. */

@@ -15,6 +15,7 @@ import type { Thaws } from "./guest/thaws.ts";
 import type { VmHooks } from "./interfaces/hooks.ts";
 import type { LocalVms } from "./local/local_vms.ts";
 import type { Snapshots } from "./snapshots/snapshots.ts";
+import type { TemporarySnapshots } from "./snapshots/temporary.ts";
 import type { Streams } from "./streams/streams.ts";
 import { hasStreamMark } from "../domain_xml/copies/streams.ts";
 import type { OwedGuests } from "./owed/owed_guests.ts";
@@ -28,6 +29,7 @@ interface DiskRecoveryOptions {
   readonly work: VmWork;
   readonly queue: Pick<VmQueue, "has" | "list">;
   readonly snapshots: () => Promise<Snapshots>;
+  readonly temporarySnapshots: () => Promise<Pick<TemporarySnapshots, "recover">>;
   readonly hooks: VmHooks;
   readonly streams: Pick<Streams, "resume" | "review">;
   readonly thaws: Pick<Thaws, "follow">;
@@ -100,10 +102,15 @@ export class DiskRecovery {
     if (await desired.isLeftOver(uuid).catch((error) => isDefect(error) && Promise.reject(error))) return;
     // The work for which it has waited has usually left nothing.
     const xml = monitor.domain(uuid)?.xml;
-    for (const cleanup of hooks.diskCleanups) {
-      if (cleanup.isNeeded(xml)) await cleanup.run(uuid);
+    const cleanups = hooks.diskCleanups.filter((cleanup) => cleanup.isNeeded(xml));
+    for (const cleanup of cleanups) if (!cleanup.needsOtherPools) await cleanup.run(uuid);
+    try {
+      if (mayBeUnfinished(xml)) await (await this.#o.temporarySnapshots()).recover(uuid);
+    } finally {
+      // One of them may end a job of libvirt that has kept the merge from beginning.
+      for (const cleanup of cleanups) if (cleanup.needsOtherPools) await cleanup.run(uuid);
     }
-    if (mayBeUnfinished(xml)) await (await this.#o.snapshots()).tidy(uuid);
+    if (mayBeUnfinished(monitor.domain(uuid)?.xml)) await (await this.#o.snapshots()).tidy(uuid);
     await vms.refresh(uuid);
   }
 

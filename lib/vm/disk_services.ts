@@ -33,7 +33,7 @@ export class DiskServices implements DiskUseCases {
     return new (await import("./snapshots/temporary.ts")).TemporarySnapshots({ ...this.#o, snapshots });
   });
   readonly liveClones = once(async () => {
-    const snapshots = await this.snapshots();
-    return new (await import("./snapshots/live_clones.ts")).LiveClones({ ...this.#o, snapshots });
+    const temporary = await this.temporarySnapshots();
+    return new (await import("./snapshots/live_clones.ts")).LiveClones({ ...this.#o, temporary });
   });
 }

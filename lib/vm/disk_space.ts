@@ -9,6 +9,7 @@ import type { Mode } from "../model/dry_run.ts";
 import { DiskDevice, DiskProvisioning } from "../model/enums.ts";
 import { VirtxError } from "../model/error.ts";
 import { filesOfDisk } from "../model/storage/snapshot_tree.ts";
+import { lastingTree } from "../model/storage/temporary_layers.ts";
 import { isWritten } from "../model/vm.ts";
 import { onStorage } from "../posix/storage_error.ts";
 import { toMiB } from "../storage/image.ts";
@@ -39,12 +40,15 @@ export class DiskSpace implements DiskSpaceUseCases {
         const { capacity = 0, allocation = 0 } = await storage.disks.measure(path).catch(unlessUnknown) ?? {};
         const [top] = layersOver(xml, path);
         const grown = top === undefined ? undefined : await storage.disks.measure(top).catch(unlessUnknown);
-        const snapshots = await this.#physicalMiB(filesOfDisk(tree, path));
+        const files = filesOfDisk(tree, path);
+        const lasting = filesOfDisk(lastingTree(tree), path);
+        const snapshots = await this.#physicalMiB(lasting);
+        const temporary = await this.#physicalMiB(files.filter((file) => !lasting.includes(file)));
         return {
           path,
           ...given({ id, label }),
           size: toMiB(grown?.capacity ?? capacity),
-          physical: toMiB(allocation) + snapshots,
+          physical: toMiB(allocation) + snapshots + temporary,
           snapshots,
         };
       }));

@@ -17,6 +17,7 @@ import {
   topOf,
   volumesOf,
 } from "../../model/storage/snapshot_tree.ts";
+import { released } from "../../model/storage/temporary_layers.ts";
 import { parseIfJson } from "../../std/json.ts";
 import { targetOf } from "../devices/disks.ts";
 import { XmlDocument, type XmlNode } from "../xml/document.ts";
@@ -45,7 +46,10 @@ const WITH_RETAINED = "3";
 const Id = z.string().regex(/^[0-9a-f]{8}$/), LayerId = Id.or(z.literal(""));
 
 const StoredTree: z.ZodType<SnapshotTree> = z.looseObject({
-  disks: z.record(z.string(), z.looseObject({ top: LayerId, parents: z.record(Id, LayerId) })),
+  disks: z.record(
+    z.string(),
+    z.looseObject({ top: LayerId, parents: z.record(Id, LayerId), temporary: z.array(Id).optional() }),
+  ),
   snapshots: z.array(z.looseObject({
     id: Id,
     name: z.string(),
@@ -179,7 +183,7 @@ export function switchXml(
 /** Notes what {@link wasReverted} needs to know of a VM before it is reverted to a snapshot. */
 export function beforeRevert(tree: SnapshotTree, snapshot: string): string {
   const layers = Object.values(tree.disks).flatMap(({ parents }) => Object.keys(parents));
-  return JSON.stringify({ snapshot, current: tree.current, layers });
+  return JSON.stringify({ snapshot, current: released(tree).current, layers });
 }
 
 /** Whether a definition has the new tops of that revert. */

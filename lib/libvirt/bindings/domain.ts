@@ -122,6 +122,11 @@ export class Domain implements Disposable {
     return this.#libvirt;
   }
 
+  /** For a function of the bindings that makes several calls on the domain. */
+  use<T>(task: (connection: Connection, domain: Deno.PointerObject) => Promise<T>): Promise<T> {
+    return task(this.#connection, this.#pointer);
+  }
+
   /** Calls a function of libvirt on the domain whose result is negative on failure. */
   call(call: (libvirt: Libvirt, domain: Deno.PointerObject) => Promise<number>): Promise<number> {
     return this.#int((domain) => call(this.#libvirt, domain));

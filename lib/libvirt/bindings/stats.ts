@@ -173,10 +173,10 @@ async function readRecords<T>(
 }
 
 /** The disks and images of a domain. None if it has ended since. */
-async function disksOf(
+export async function disksOf(
   connection: Connection,
   domain: Deno.PointerValue,
-  figures: TypedParameters,
+  figures: TypedParameters = new TypedParameters(),
 ): Promise<Pick<DomainStats, "block" | "otherImages">> {
   const { libvirt } = connection;
   const domains = BigUint64Array.of(Deno.UnsafePointer.value(domain), 0n); // ends with NULL

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 
-/** The most snapshots of a VM, and the most layers over one disk. Each layer makes reads slower. */
+/** The most snapshots of a VM, and the most lasting layers over one disk. Each makes reads slower. */
 export const SNAPSHOTS_MAX = 32;
 export const SNAPSHOT_DESCRIPTION_MAX = 256;
 

@@ -21,6 +21,8 @@ export interface LayeredDisk {
   readonly top: string;
   /** The parent of each layer but the root, by id. */
   readonly parents: Readonly<Record<string, string>>;
+  /** The ids of the overlays of temporary snapshots that are deleted. See temporary_layers.ts. */
+  readonly temporary?: readonly string[] | undefined;
 }
 
 export interface SnapshotRecord {
@@ -99,9 +101,9 @@ export type TidyStep =
   | { readonly kind: "forget"; readonly snapshot: SnapshotRecord }
   | { readonly kind: "merged" | "remove" | "merge"; readonly layer: Layer };
 
-/** The snapshots that can be used. */
+/** The user's snapshots. */
 export function named({ snapshots }: SnapshotTree): readonly SnapshotRecord[] {
-  return snapshots.filter(({ name }) => name !== "");
+  return snapshots.filter(({ name, isTemporary }) => name !== "" && !isTemporary);
 }
 
 export function nativeName({ id }: SnapshotRecord): string {
@@ -229,8 +231,7 @@ export function nextStep(
   const snapshot = tree.snapshots.find(({ name }) => name === "");
   if (snapshot) return { kind: "forget", snapshot };
   const isFree = (layer: Layer): boolean => !kept.includes(fileOf(layer));
-  const leaf = layersOf(tree).filter(isFree)
-    .find((layer) => isLitter(tree, layer) && childrenOf(tree, layer).length === 0);
+  const leaf = layersOf(tree).filter(isFree).find((layer) => isUnused(tree, layer));
   if (leaf) return { kind: "remove", layer: leaf };
   const disk = Object.keys(tree.retained ?? {})
     .find((path) => !(path in tree.disks) && !volumesOf(tree).includes(path) && !kept.includes(path));
@@ -253,9 +254,7 @@ export function after(tree: SnapshotTree, step: TidyStep): SnapshotTree {
     case "forget":
       return pruned({ ...tree, snapshots: tree.snapshots.filter(({ id }) => id !== step.snapshot.id) });
     case "remove":
-      return pruned(changed(tree, step.layer.disk, ({ parents: { [step.layer.id]: _, ...parents } }) => ({
-        parents,
-      })));
+      return pruned(withoutLayer(tree, step.layer));
     default:
       return replacedByParent(tree, step.layer);
   }
@@ -301,6 +300,13 @@ function replacedByParent(tree: SnapshotTree, layer: Layer): SnapshotTree {
   }));
 }
 
+function withoutLayer(tree: SnapshotTree, { disk, id }: Layer): SnapshotTree {
+  const { temporary = [], parents: { [id]: _, ...parents }, ...rest } = tree.disks[disk] ?? PLAIN;
+  const left = temporary.filter((other) => other in parents);
+  const layered = { ...rest, parents, ...left.length > 0 && { temporary: left } };
+  return { ...tree, disks: { ...tree.disks, [disk]: layered } };
+}
+
 /** Leaves out the disks that are plain again. */
 function pruned(tree: SnapshotTree): SnapshotTree {
   const isUsed = ([disk, { parents }]: [string, LayeredDisk]) =>
@@ -325,10 +331,17 @@ function parentOf(tree: SnapshotTree, { disk, id }: Layer): Layer {
 }
 
 function isLitter(tree: SnapshotTree, { disk, id }: Layer): boolean {
-  return topOf(tree, disk).id !== id && named(tree).every(({ layers }) => layers[disk] !== id);
+  return topOf(tree, disk).id !== id &&
+    tree.snapshots.every(({ name, layers }) => name === "" || layers[disk] !== id);
 }
 
-function isMergeable(tree: SnapshotTree, layer: Layer): boolean {
+/** Whether the file of a layer can be removed. */
+export function isUnused(tree: SnapshotTree, layer: Layer): boolean {
+  return isLitter(tree, layer) && childrenOf(tree, layer).length === 0;
+}
+
+/** Whether a layer can be written into its parent. */
+export function isMergeable(tree: SnapshotTree, layer: Layer): boolean {
   const parent = parentOf(tree, layer);
   return isLitter(tree, parent) && childrenOf(tree, parent).length === 1;
 }

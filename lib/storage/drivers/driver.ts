@@ -72,6 +72,8 @@ export type NewDisk = Disk & {
   /** Set if it begins as an empty overlay on its content. */
   readonly streamed?: { readonly vm: string; readonly stream: DiskStream };
   readonly layers?: readonly string[];
+  /** Set if the source is read without QEMU's locks. The caller then checks that it has not changed. */
+  readonly isSourceUnlocked?: boolean;
   /** The result of {@link DiskCreator.draft}. */
   readonly draft?: Uint8Array<ArrayBuffer> | undefined;
 };

@@ -40,7 +40,7 @@ export class DiskContents {
    * @throws VirtxError no_such_image, and as Disks.inspect
    */
   async contentFor(
-    { image, source, backup, staged, layers = [] }: NewDisk,
+    { image, source, backup, staged, layers = [], isSourceUnlocked }: NewDisk,
   ): Promise<MeasuredContent | undefined> {
     if (staged) return staged;
     if (image !== undefined) {
@@ -58,7 +58,8 @@ export class DiskContents {
     if (source === undefined) return undefined;
     return await onStorage(msg`Cannot copy disk "${source}"`, async () => {
       const part = inOva(source);
-      return await (part ? this.from.appliances.disk(part.ova, part.name) : this.ofDisk(source, layers));
+      if (part) return await this.from.appliances.disk(part.ova, part.name);
+      return { ...await this.ofDisk(source, layers), ...isSourceUnlocked && { isUnlocked: true } };
     });
   }
 

@@ -58,7 +58,7 @@ export interface LiveRead {
 
 export interface TemporarySnapshot {
   /** Where it has a disk's content. Empty for a disk that the guest does not write to. */
-  readonly sourceOf: (path: string) => Promise<Pick<NewDisk, "layers" | "staged">>;
+  readonly sourceOf: (path: string) => Promise<Pick<NewDisk, "layers" | "staged" | "isSourceUnlocked">>;
   /** Throws if its files have changed. Call it after the copy. */
   readonly check: () => Promise<undefined>;
   readonly signal: AbortSignal;

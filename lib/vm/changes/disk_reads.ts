@@ -41,8 +41,8 @@ export async function withDisks<T>(
   original.requirePlain(sources);
   return await (await o.liveClones()).read(request, async ({ sourceOf, check, signal }) => {
     const disks = await Array.fromAsync(sources, async (path) => {
-      const { staged, layers = [] } = await sourceOf(path);
-      return staged ?? await o.storage.contents.ofDisk(path, layers);
+      const { staged, layers = [], isSourceUnlocked } = await sourceOf(path);
+      return staged ?? { ...await o.storage.contents.ofDisk(path, layers), isUnlocked: isSourceUnlocked };
     });
     return await task({ disks, check, signal });
   });

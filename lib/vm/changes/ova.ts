@@ -5,6 +5,7 @@ import { storableDefinition } from "../../domain_xml/copies/cloud_instance.ts";
 import { withoutPast } from "../../domain_xml/copies/clone.ts";
 import { tpmOf } from "../../domain_xml/copies/left_behind.ts";
 import { readTree } from "../../domain_xml/copies/snapshots.ts";
+import { named } from "../../model/storage/snapshot_tree.ts";
 import { variablesFile } from "../../domain_xml/copies/variables.ts";
 import { diskRef } from "../../model/storage/disk_ref.ts";
 import { ignoring } from "../../model/error.ts";
@@ -50,7 +51,7 @@ export async function exportOva(
     const readTpm = async (): Promise<void> => {
       tpm = (await o.storage.tpm.read(tpm_state ? tpmOf(uuid, original.xml) : undefined))?.toBase64();
     };
-    const snapshots = readTree(original.xml).snapshots.map(({ name }) => name);
+    const snapshots = named(readTree(original.xml)).map(({ name }) => name);
     const warnOfLosses = (): void => {
       if (def.tpm && tpm === undefined) {
         const why = tpm_state

@@ -14,6 +14,7 @@ import { DiskManagement, DiskProvisioning } from "../../model/enums.ts";
 import { diskRef, inNetworkPool, supports } from "../../model/storage/disk_ref.ts";
 import { isImageFile } from "../../model/storage/image.ts";
 import { copiedTree, type FileCopy, snapshotsWith } from "../../model/storage/retained_disks.ts";
+import { released } from "../../model/storage/temporary_layers.ts";
 import { newLayerId } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { allDisks, type Disk, isWritten, ownsStorage, type Vmdef } from "../../model/vm.ts";
@@ -88,7 +89,8 @@ export class SnapshotPlan {
 
   private constructor(request: SnapshotRequest) {
     this.#request = request;
-    this.tree = readTree(request.xml);
+    // No copy runs beside a change of the disks.
+    this.tree = released(readTree(request.xml));
   }
 
   #attach(disk: Disk): void {

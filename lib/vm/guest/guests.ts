@@ -11,6 +11,7 @@ import type { Inventory } from "../../cluster/inventory/inventory.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import { readCloudInstance } from "../../domain_xml/copies/cloud_instance.ts";
+import { mayBeUnfinished } from "../../domain_xml/copies/snapshots.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import { isPausedByIoError } from "../../host/runstate.ts";
@@ -44,7 +45,7 @@ import type { OwedGuests } from "../owed/owed_guests.ts";
 
 /** Dependencies of {@link Guests}. */
 export interface GuestsOptions extends StartPlanOptions {
-  readonly monitor: Pick<HostMonitor, "ioPauses" | "refresh">;
+  readonly monitor: Pick<HostMonitor, "domain" | "ioPauses" | "refresh">;
   readonly storage: Pick<Storage, "pools" | "seeds" | "tpm" | "variables">;
   readonly work: VmWork;
   readonly settlement: Settlement;
@@ -286,8 +287,9 @@ export class Guests {
     const isStart = op === "VmBoot" && !isDryRun && OFF.includes(vms.find(uuid, verb).runstate);
     await work.exclusively(uuid, verb, async () => {
       if (isDryRun) return await task(await vms.require(uuid, verb, allowed));
-      // A guest that was paused for the move of a disk must not write before the registry has the new file.
-      const mayBeMoving = op === "VmResume" && !this.#o.monitor.ioPauses.has(uuid);
+      // A guest that was paused for a move or merge must not write before the registry has the new file.
+      const mayBeMoving = op === "VmResume" &&
+        (!this.#o.monitor.ioPauses.has(uuid) || mayBeUnfinished(this.#o.monitor.domain(uuid)?.xml));
       if (allowed === OFF || mayBeMoving) await settlement.settle(uuid, verb);
       const domain = await vms.require(uuid, verb, allowed);
       try {

@@ -1,12 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { logFailure } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
+import { chainsIn } from "../../domain_xml/copies/snapshots.ts";
 import { showDomain } from "../../domain_xml/show.ts";
 import type { IoPause } from "../../host/io_errors.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { errorMessage, isInvalid } from "../../model/error.ts";
 import { isBelow } from "../../model/paths.ts";
 import type { PoolView } from "../../model/storage/pool.ts";
+import { isSnapshotFile } from "../../model/storage/snapshot.ts";
 import { floorSize } from "../../model/sizes.ts";
 import { Job } from "../../std/regularly.ts";
 import type { Timers } from "../../std/timers.ts";
@@ -95,7 +97,7 @@ export class IoRecovery implements Disposable {
     const rule = ruleFor(showDomain(vm, xml), pause);
     if (rule === "leave") return;
     const fields = { vm, name: pause.name, rule };
-    const awaited = await this.#obstacle(pause);
+    const awaited = await this.#obstacle(pause, xml);
     // Its figures change all the time.
     const kind = awaited?.replaceAll(/\d+/g, "");
     if (awaited !== undefined && kind !== followed.awaited) {
@@ -120,7 +122,7 @@ export class IoRecovery implements Disposable {
   }
 
   /** Why the storage is not in order yet, or undefined if it seems to be. */
-  async #obstacle({ disks = [], since }: IoPause): Promise<string | undefined> {
+  async #obstacle({ disks = [], since }: IoPause, xml: string): Promise<string | undefined> {
     const { storage, pools } = this.#o;
     try {
       // The shared storage also tells whether the VM is still this host's.
@@ -128,6 +130,9 @@ export class IoRecovery implements Disposable {
       if (refusal !== undefined) return refusal.message;
       const deepestFirst = pools.list().toSorted((a, b) => b.path.length - a.path.length);
       for (const { disk, isFull } of disks) {
+        // An overlay that was full has been merged since, and the file below may need no space.
+        const isMerged = isSnapshotFile(disk) && ![...chainsIn(xml).values()].flat().includes(disk);
+        if (isFull && isMerged) continue;
         const pool = deepestFirst.find(({ path }) => isBelow(disk, path));
         if (pool?.fault) return pool.fault.reason;
         if (pool && isFull) {

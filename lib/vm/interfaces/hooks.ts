@@ -61,6 +61,8 @@ type AttachStep = (
 interface DiskCleanup {
   /** Whether the domain XML has the mark of such work. */
   isNeeded(xml: string | undefined): boolean;
+  /** Whether it needs other pools than those of the VM's disks. Temporary overlays do not wait for it. */
+  readonly needsOtherPools?: boolean;
   run(vm: string): Promise<void>;
 }
 

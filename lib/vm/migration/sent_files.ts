@@ -1,12 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 /** The files in local pools that virtxd sends itself. libvirt only copies a layer that a guest writes to. */
 import { Buffer } from "node:buffer";
-import { mayBeUnfinished, readTree } from "../../domain_xml/copies/snapshots.ts";
+import { readTree } from "../../domain_xml/copies/snapshots.ts";
 import { VirtxError } from "../../model/error.ts";
 import { mention, msg } from "../../model/message.ts";
 import { CHUNK_BYTES, type FileChunk, isMirrored, type LocalFile } from "../../model/storage/local_file.ts";
 import type { Range } from "../../model/storage/disk_ranges.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
+import { lastingTree } from "../../model/storage/temporary_layers.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import type { MigrationRecord } from "../../registry/migration_record.ts";
 import { delay } from "../../std/delay.ts";
@@ -28,10 +29,13 @@ export async function measureSnapshotFiles(
   const tree = readTree(definition);
   const paths = [...Object.keys({ ...tree.disks, ...tree.retained }), ...trees.filesOf(tree)]
     .filter((path) => pools.isLocal(path));
-  if (paths.length > 0 && mayBeUnfinished(definition)) {
+  // A temporary snapshot moves like any other, and the target merges it.
+  if (paths.length > 0 && trees.nextStep(tree)) {
     throw new VirtxError(
       "conflict",
-      msg`the files of a deleted snapshot are not merged yet; try again later`,
+      trees.nextStep(lastingTree(tree))
+        ? msg`the files of a deleted snapshot are not merged yet; try again later`
+        : msg`the overlays of a backup or clone are not merged yet; try again later`,
     );
   }
   const files = await Array.fromAsync(paths, (path) => measureFile(layers, path, isThick(path)));

@@ -119,6 +119,7 @@ export function createJournalingParts(
     owed,
     desired,
     snapshots: disks.snapshots,
+    temporarySnapshots: disks.temporarySnapshots,
     streams,
   });
   return { shared, changes, settlement, work, freezes, thaws, disks, diskRecovery, streams };

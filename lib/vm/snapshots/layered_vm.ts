@@ -2,12 +2,13 @@
 import type { Health } from "../../diagnostics/health.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { chainsIn, readTree, withTree } from "../../domain_xml/copies/snapshots.ts";
+import { libvirtName } from "../../domain_xml/libvirt_name.ts";
 import type { DefinedDomain, HostMonitor } from "../../host/monitor.ts";
 import type { KeptState } from "../../libvirt/bindings/domain.ts";
 import type { Hypervisor } from "../../libvirt/hypervisor.ts";
 import { OFF } from "../../model/cluster/desired_state.ts";
 import type { Mode } from "../../model/dry_run.ts";
-import type { Runstate } from "../../model/enums.ts";
+import { Runstate } from "../../model/enums.ts";
 import { VirtxError } from "../../model/error.ts";
 import { vmLeaseKey } from "../../model/storage/lease_key.ts";
 import { isSound, type SnapshotTree } from "../../model/storage/snapshot_tree.ts";
@@ -108,6 +109,18 @@ export class LayeredVm implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.lease?.[Symbol.asyncDispose]();
     await this.o.vms.refresh(this.uuid);
+  }
+
+  /**
+   * Holds the VM's lease if libvirt has released it for a pause. The guest cannot resume meanwhile.
+   * @throws VirtxError lease_held; leases_unavailable
+   */
+  async leaseWhilePaused(): Promise<AsyncDisposable | undefined> {
+    const { hypervisor, storage: { leases } } = this.o;
+    if (this.domain.runstate !== Runstate.paused) return undefined;
+    const pid = hypervisor.qemuPid(this.uuid, libvirtName(this.domain.xml));
+    const isHeld = pid !== undefined && await leases.areUsed() && await leases.heldBy(pid);
+    return isHeld ? undefined : await leases.hold([vmLeaseKey(this.uuid)], this.uuid);
   }
 
   /**

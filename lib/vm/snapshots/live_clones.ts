@@ -4,19 +4,19 @@ import { jobWarning } from "../../host/exposed_vms.ts";
 import type { HostMonitor } from "../../host/monitor.ts";
 import { DRY_RUN, type Mode } from "../../model/dry_run.ts";
 import { Runstate } from "../../model/enums.ts";
+import { VirtxError } from "../../model/error.ts";
 import { BACKUP_DEADLINE_S } from "../../model/storage/backup.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
 import { onStorage } from "../../posix/storage_error.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
-import type { Storage } from "../../storage/host/storage.ts";
 import type { ChangePlan } from "../changes/change_plan.ts";
 import type { Changes } from "../changes/changes.ts";
 import type { LiveCloning, LiveRead, TemporarySnapshot } from "../changes/clones.ts";
 import type { OperationControl } from "../operations/operation_handle.ts";
 import { isCollision } from "../operations/collision.ts";
 import { LayeredVm } from "./layered_vm.ts";
-import type { Snapshots, SnapshotsOptions } from "./snapshots.ts";
-import { ACTIVITIES, checkTemporary, removeTemporary, takeTemporary } from "./temporary.ts";
+import type { SnapshotsOptions } from "./snapshots.ts";
+import { ACTIVITIES, type Copy, type TemporarySnapshots } from "./temporary.ts";
 import { beginScratchCopy, planScratchCopy, type ScratchCopyOptions } from "./scratch_copy.ts";
 import { allowsFreeze } from "../../domain_xml/fs_freeze.ts";
 import { supports } from "../../model/storage/disk_ref.ts";
@@ -33,15 +33,14 @@ const NAMES = { clone: "a clone", export: "an export", template: "a template" } 
 
 type Options = SnapshotsOptions & ScratchCopyOptions & {
   readonly monitor: Pick<HostMonitor, "domain">;
-  readonly storage: Pick<Storage, "contents">;
   readonly changes: Pick<Changes, "apply">;
-  readonly snapshots: Pick<Snapshots, "tidy">;
+  readonly temporary: TemporarySnapshots;
 };
 
 /**
  * Copies a running VM from a temporary snapshot. Like a backup, the copy does not hold the VM's lock, keeps
  * its snapshots from changing, and gives way to a start or migration. After a crash, the journal undoes the
- * clone and Snapshots.tidy deletes the snapshot.
+ * clone and TemporarySnapshots merges the overlays.
  */
 export class LiveClones implements LiveCloning {
   constructor(private readonly o: Options) {}
@@ -58,7 +57,7 @@ export class LiveClones implements LiveCloning {
       DRY_RUN,
       async (vm) => {
         if (sources.some(lacksSnapshots)) await planScratchCopy(this.o, { uuid, sources, verb });
-        else await checkTemporary(this.o, vm, sources);
+        else await this.o.temporary.checkIn(vm, sources);
       },
     );
     // Whether an agent freezes the guest only shows in the run.
@@ -118,16 +117,27 @@ export class LiveClones implements LiveCloning {
   async #read<T>(request: LiveRead, task: (snapshot: TemporarySnapshot) => Promise<T>): Promise<T> {
     const { work } = this.o;
     const { uuid, verb, control, purpose = "clone" } = request;
-    let hasBegun = false;
+    let begun: RunningWork | undefined;
     const copy = async (running: RunningWork): Promise<T> => {
-      hasBegun = true;
+      begun = running;
       const risk = await this.#risk(uuid, request.sources);
       if (risk) control?.warn(risk);
       const signal = alsoAbortedBy(control?.signal, running.signal);
       if (request.sources.some(lacksSnapshots)) return await this.#readScratchCopy(request, signal, task);
-      const snapshot = await this.#locked(uuid, verb, {}, (vm) => this.#take(vm, request));
+      const snapshot = await this.#locked(
+        uuid,
+        verb,
+        {},
+        (vm) => this.#take(vm, request, { running, signal }),
+      );
       running.changeKind("clone-store");
-      return await task({ ...snapshot, signal });
+      return await task(snapshot).catch((error) => {
+        // The task only knows that it was cancelled.
+        const isOutOfRoom = snapshot.signal.aborted && !signal.aborted;
+        throw isOutOfRoom
+          ? VirtxError.wrap(snapshot.signal.reason, msg`Cannot ${this.o.vms.what(uuid, verb)}`)
+          : error;
+      });
     };
     try {
       const label = { name: NAMES[purpose], activity: msg`it is being ${safe(ACTIVITIES[purpose])}` };
@@ -138,7 +148,7 @@ export class LiveClones implements LiveCloning {
         copy,
       );
     } finally {
-      if (hasBegun) await removeTemporary(this.o, uuid, msg`the original's temporary snapshot`, control);
+      if (begun) await this.o.temporary.remove(uuid, begun, { control, isQueued: false });
     }
   }
 
@@ -173,19 +183,19 @@ export class LiveClones implements LiveCloning {
     return allowsFreeze(await this.o.hypervisor.definition(uuid)) ? safe(NOT_FROZEN) : undefined;
   }
 
-  async #take(vm: LayeredVm, request: LiveRead): Promise<Omit<TemporarySnapshot, "signal">> {
-    const { record, chains, check } = await takeTemporary(this.o, vm, request);
+  async #take(vm: LayeredVm, request: LiveRead, copy: Copy): Promise<TemporarySnapshot> {
+    const { record, chains, check, signal } = await this.o.temporary.takeIn(vm, request, copy);
     if (record.consistency === "crash") await this.#warnOfCrashConsistency(request);
     const sourceOf: TemporarySnapshot["sourceOf"] = async (source) => {
       const chain = chains.get(source);
-      if (chain) return { layers: chain.slice(0, -1) };
+      if (chain) return { layers: chain.slice(0, -1), isSourceUnlocked: true };
       if (!record.volumes?.includes(source)) return {};
       const native = await this.o.storage.disks.native(source),
         { physicalMiB } = await native.content(source);
       const content = await native.snapshots.content(source, trees.nativeName(record));
       return { staged: { ...content, physicalMiB } };
     };
-    return { sourceOf, check };
+    return { sourceOf, check, signal };
   }
 
   async #locked<T>(uuid: string, verb: string, mode: Mode, task: (vm: LayeredVm) => Promise<T>): Promise<T> {

@@ -45,6 +45,7 @@ import {
 import { planResumption } from "./resuming.ts";
 import { checkRevert, layersOf, revertWarnings } from "./reverting.ts";
 import { checkSnapshot, takeSnapshot, withNewTops } from "./taking.ts";
+import { lastingTree } from "../../model/storage/temporary_layers.ts";
 import { layerSpace } from "../../model/storage/layer_space.ts";
 import { ALL, QUICK, Tidying, URGENT } from "./tidying.ts";
 import { alsoAbortedBy } from "../../std/notices.ts";
@@ -75,7 +76,7 @@ interface RevertPlan {
   readonly checked: CheckedChange;
 }
 
-/** The states in which layers are made and merged. A paused guest holds no leases. */
+/** The states in which users make and merge layers. A paused guest holds no leases. */
 const STEADY: readonly Runstate[] = [...OFF, Runstate.running];
 
 /** The use cases for the snapshots of this host's VMs. */
@@ -91,7 +92,7 @@ export class Snapshots implements SnapshotUseCases {
     const verb = "list the snapshots of";
     const xml = vms.find(uuid, verb).xml ?? await vms.askDefinition(uuid, verb);
     return await onStorage(msg`Cannot ${vms.what(uuid, verb)}`, async () => {
-      const tree = readTree(xml);
+      const tree = lastingTree(readTree(xml));
       const items = trees.named(tree).map(async (snapshot) => {
         const { id, name, description, taken, consistency } = snapshot;
         const files = Object.entries(snapshot.layers).map(([disk, id]) => trees.fileOf({ disk, id }));
@@ -387,9 +388,6 @@ export class Snapshots implements SnapshotUseCases {
       const snapshot = find(tree, name);
       mode.guard?.check(trees.named(tree).map(labelsOf));
       const { name: newName = name, description = snapshot.description } = labels;
-      if (snapshot.isTemporary) {
-        throw new VirtxError("conflict", msg`snapshot "${name}" belongs to a clone or backup`);
-      }
       if (newName !== name && trees.named(tree).some((one) => one.name === newName)) {
         throw new VirtxError("duplicate", msg`it already has a snapshot "${newName}"`);
       }
@@ -430,23 +428,29 @@ export class Snapshots implements SnapshotUseCases {
     },
   };
 
-  /** Goes on with what a crash, another host or another operation has left. */
+  /**
+   * Goes on with what a crash, another host or another operation has left. That includes a paused guest,
+   * which may be waiting for the very room that an overlay takes.
+   */
   async tidy(uuid: string, within?: RunningWork): Promise<void> {
-    await this.#change(uuid, "merge the snapshots of", STEADY, { within }, async (vm) => {
-      for (const { name, isTemporary } of trees.named(readTree(vm.domain.xml))) {
-        if (!isTemporary) continue;
-        const { tree } = await new Tidying(this.#o, vm).prepare(URGENT);
-        await vm.save(trees.deleted(tree, find(tree, name)), "deleted");
-      }
-      await this.#tidy(vm, ALL);
-    });
+    await this.#change(
+      uuid,
+      "merge the snapshots of",
+      [...STEADY, Runstate.paused],
+      { within },
+      async (vm) => {
+        await using _lease = await vm.leaseWhilePaused();
+        await new Tidying(this.#o, vm).prepare(URGENT);
+        await this.#tidy(vm, ALL);
+      },
+    );
   }
 
   /** Finishes what must come before the guest runs, or anything else is done with it. Needs the VM's lock. */
   async settle(uuid: string): Promise<void> {
     const xml = await this.#o.hypervisor.definition(uuid);
-    if (!/isPaused|isReverting/.test(xml)) return;
     try {
+      if (!/isPaused|isReverting/.test(xml) && !await this.#hasSwitchedWhilePaused(uuid, xml)) return;
       await using vm = await LayeredVm.open(this.#o, uuid, "settle", [...STEADY, Runstate.paused]);
       await new Tidying(this.#o, vm).run(URGENT);
     } catch (error) {
@@ -454,6 +458,13 @@ export class Snapshots implements SnapshotUseCases {
       if (!(error instanceof VirtxError) || error.kind !== "conflict") throw error;
       logFailure(this.#o.log, "warn", "cannot recover the snapshots of a VM", error, { vm: uuid });
     }
+  }
+
+  /** Such a guest must not write before the registry names its new top. */
+  async #hasSwitchedWhilePaused(uuid: string, xml: string): Promise<boolean> {
+    const { vms, hypervisor } = this.#o;
+    if (vms.find(uuid, "settle").runstate !== Runstate.paused) return false;
+    return trees.nextStep(readTree(xml), chainsIn(await hypervisor.liveXml(uuid)))?.kind === "merged";
   }
 
   /** See {@link planResumption}. Needs the VM's lock. */

@@ -19,6 +19,7 @@ import {
   SNAPSHOTS_MAX,
 } from "../../model/storage/snapshot.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
+import { lastingTree } from "../../model/storage/temporary_layers.ts";
 import { type MessageLike, msg, safe } from "../../model/message.ts";
 import { nameBelowRoot } from "../../storage/location.ts";
 import { inBackground } from "../../std/background.ts";
@@ -37,6 +38,11 @@ type Options = LayeredVmOptions & FreezeOptions & {
   readonly platform: Pick<ClusterPlatform, "readsSubclusters">;
 };
 
+export interface SnapshotRequest extends SnapshotOptions, Pick<trees.SnapshotRecord, "isTemporary"> {
+  /** Gets the chain of each new top, before anything writes to them. */
+  readonly onCreated?: (chains: readonly (readonly string[])[]) => Promise<void>;
+}
+
 /**
  * The definition gets the new tops before the guest does. They are empty, so a restart with them finds all
  * that the guest has written, whenever its host is lost. The snapshot gets its name last. If this throws, it
@@ -46,7 +52,7 @@ export async function takeSnapshot(
   o: Options,
   vm: LayeredVm,
   state: LayerState,
-  options: SnapshotOptions & Pick<trees.SnapshotRecord, "isTemporary">,
+  options: SnapshotRequest,
   control?: OperationControl,
   freezeControl: FreezeControl | undefined = control,
 ): Promise<void> {
@@ -73,6 +79,7 @@ export async function takeSnapshot(
     : undefined;
   const listed = { ...state.tree, snapshots: [...state.tree.snapshots, snapshot] };
   const tree = await withNewTops(o, vm, listed, below);
+  await options.onCreated?.(disks.map((disk) => trees.chainOf(tree, trees.topOf(tree, disk))));
   for (const disk of state.live === undefined ? disks : []) {
     // A failure only costs a full backup.
     await layers.continueBitmaps(trees.chainOf(tree, trees.topOf(tree, disk)))
@@ -94,11 +101,13 @@ export async function takeSnapshot(
   const whole = await saveState(o.storage, uuid, state.xml, snapshot, control);
   await vm.save(trees.completed(tree, { ...whole, name: options.name, consistency }), "named");
   warnOfLocalVariables(state.xml, control);
-  if (chainAfter(state, disks) > SAFE_CHAIN_MAX) control?.warn(safe(LONG_CHAIN_WARNING));
+  if (!options.isTemporary && chainAfter(state, disks) > SAFE_CHAIN_MAX) {
+    control?.warn(safe(LONG_CHAIN_WARNING));
+  }
 }
 
 /** The dry run of {@link takeSnapshot}. */
-export async function checkSnapshot(o: Options, vm: LayeredVm, options: SnapshotOptions): Promise<void> {
+export async function checkSnapshot(o: Options, vm: LayeredVm, options: SnapshotRequest): Promise<void> {
   const state = await vm.read();
   const [disk = ""] = await chosenDisks(o, vm, state, options);
   if (!options.memory) return;
@@ -160,7 +169,7 @@ async function chosenDisks(
   { hypervisor }: Options,
   { uuid, kept }: LayeredVm,
   { xml, live, tree }: LayerState,
-  { name, memory, exclude }: SnapshotOptions,
+  { name, memory, exclude, isTemporary }: SnapshotRequest,
 ): Promise<readonly string[]> {
   const refuse = (why: MessageLike) => new VirtxError("conflict", why);
   if (trees.named(tree).some((one) => one.name === name)) {
@@ -186,9 +195,14 @@ async function chosenDisks(
     if (problem !== undefined) throw refuse(msg`disk "${path}" ${safe(problem)}; leave it out (--exclude)`);
   }
   if (disks.length === 0) throw refuse(msg`the snapshot would have no disk`);
-  const depth = Math.max(...disks.map((disk) => trees.chainOf(tree, trees.topOf(tree, disk)).length - 1));
-  if (Math.max(depth, trees.named(tree).length) >= SNAPSHOTS_MAX) {
+  const depthIn = (of: trees.SnapshotTree): number =>
+    Math.max(...disks.map((disk) => trees.chainOf(of, trees.topOf(of, disk)).length - 1));
+  if (!isTemporary && Math.max(depthIn(lastingTree(tree)), trees.named(tree).length) >= SNAPSHOTS_MAX) {
     throw refuse(msg`a VM has at most ${SNAPSHOTS_MAX} snapshots; delete one first`);
+  }
+  // There is room for one temporary overlay above all of the user's.
+  if (depthIn(tree) > SNAPSHOTS_MAX) {
+    throw refuse(msg`the overlays of a backup or clone are not merged yet; try again later`);
   }
   const images = chainAfter({ xml, live }, disks);
   const tooLong = whyNoChain(images, hypervisor.libvirtVersion);

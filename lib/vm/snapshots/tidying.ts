@@ -9,6 +9,7 @@ import { errorMessage, VirtxError } from "../../model/error.ts";
 import { msg } from "../../model/message.ts";
 import { variablesPath } from "../../model/paths.ts";
 import * as trees from "../../model/storage/snapshot_tree.ts";
+import { isTemporaryLayer, released } from "../../model/storage/temporary_layers.ts";
 import { allInOrder } from "../../std/concurrently.ts";
 import { delay } from "../../std/delay.ts";
 import { isSameData } from "../../std/json.ts";
@@ -64,11 +65,15 @@ export class Tidying {
 
   /**
    * Like {@link run}, for a caller that saves before it touches a file. A tidy VM then needs no write.
-   * A layer that has to stay is no obstacle.
+   * A layer that has to stay is no obstacle. No copy may be running, since this releases its snapshot.
    */
   async prepare(kinds: readonly trees.TidyStep["kind"][]): Promise<LayerState> {
-    const state = await this.vm.read();
-    return trees.nextStep(state.tree, state.chains) ? await this.#run(kinds) : state;
+    let state = await this.vm.read();
+    if (trees.nextStep(state.tree, state.chains)) state = await this.#run(kinds);
+    const tree = released(state.tree);
+    if (tree === state.tree) return state;
+    await this.vm.save(tree, "deleted");
+    return await this.#run(kinds);
   }
 
   /**
@@ -224,7 +229,9 @@ export class Tidying {
     const { tree, live, used } = state;
     const chain = trees.chainOf(tree, layer);
     await cloneBases.requireNone(this.vm.domain, "merge the snapshots of");
-    await using _room = await layers.promiseRoomToMerge(chain);
+    await using _room = isTemporaryLayer(tree, layer)
+      ? await layers.promiseRoomToMergeReserved(chain)
+      : await layers.promiseRoomToMerge(chain);
     this.#hasNoClones = true;
     const isOpen = used.get(layer.disk)?.includes(trees.fileOf(layer)) === true;
     await this.#bitmaps.prepare(tree, layer, isOpen);

@@ -126,11 +126,7 @@ async function inDisks(scene: Scene, disks: ReadonlyMap<string, string>): Promis
     const info = await scene.run("a", `qemu-img info -U --backing-chain --output=json ${path}`);
     const chain: readonly Layer[] = JSON.parse(info);
     const files = (await scene.run("a", `find $(dirname ${path}) -name '*.qcow2'`)).trim().split("\n");
-    const own = snapshots.filter(({ vmname }) => vmname === name);
-    const snapshotCount = own.length;
-    for (const temporary of own.filter(({ job }) => !job)) {
-      left.push(`the snapshot ${temporary.name} of ${name}`);
-    }
+    const snapshotCount = snapshots.filter(({ vmname }) => vmname === name).length;
     const bitmaps = new Set(
       chain.flatMap((layer) => layer["format-specific"].data.bitmaps ?? []).map(({ name }) => name),
     );

@@ -202,3 +202,26 @@ Deno.test("the merge of a snapshot keeps the room by which its parent has still 
   await layers.merge([layer, disk]);
   assert.ok(await room.promises.promisedMiB("/vms/ds") <= 1);
 });
+
+Deno.test("the merge of a reserved layer only needs room for what its parent lacks", async () => {
+  await using shared = await SharedStorage.create();
+  const { layers, room } = shared.storage();
+  const subclusters = ["-o", "extended_l2=on,cluster_size=128k"];
+  const parents = { "a.qcow2": [], "b.qcow2": subclusters, "c.raw": [] };
+  for (const [name, options] of Object.entries(parents)) {
+    const disk = `/vms/ds/${name}`;
+    const format = name.slice(2);
+    const layer = fileOf({ disk, id: "0123abcd" });
+    await run("qemu-img", "create", "-f", format, ...options, shared.at(disk), "3G");
+    await run("qemu-img", "create", "-f", "qcow2", ...subclusters, shared.at(layer), "3G");
+    await run("qemu-io", "-f", format, "-t", "unsafe", "-c", "write 2047M 4M", shared.at(disk));
+    await run("qemu-io", "-t", "unsafe", "-c", "write 2047M 3M", "-c", "write 2099204k 4k", shared.at(layer));
+    assert.ok(await layers.reserve(layer, 20));
+    assert.equal(await layers.length(layer), 20 << 20);
+    room.freeMiB = () => Promise.resolve(0);
+    await assert.rejects(layers.promiseRoomToMerge([layer, disk]), /needs up to 2\d MiB/);
+    await (await layers.promiseRoomToMergeReserved([layer, disk]))[Symbol.asyncDispose]();
+    await run("qemu-io", "-t", "unsafe", "-c", "write 2050M 3M", shared.at(layer));
+    await assert.rejects(layers.promiseRoomToMergeReserved([layer, disk]), /needs up to 2 MiB/);
+  }
+});

@@ -3,16 +3,22 @@ import assert from "node:assert/strict";
 import { mock } from "node:test";
 import { Health } from "../../../lib/diagnostics/health.ts";
 import { silentLogger } from "../../../lib/diagnostics/log.ts";
+import { WORK_NAMESPACES } from "../../../lib/domain_xml/metadata.ts";
 import { VirtxError } from "../../../lib/model/error.ts";
 import { delay } from "../../../lib/std/delay.ts";
 import { DiskRecovery } from "../../../lib/vm/disk_recovery.ts";
 
 /** A host with one VM that always has a backup's mark, and whose first cleanup fails with an error. */
-function hostWhoseCleanupFails(error: VirtxError, isLeftOver = false) {
-  const domain = { uuid: crypto.randomUUID(), xml: "<domain/>", summary: {} };
+function hostWhoseCleanupFails(error: VirtxError, isLeftOver = false, merge?: () => void) {
+  const xml = merge ? `<data-snapshots xmlns="${WORK_NAMESPACES.snapshots}" temporary="yes"/>` : "<domain/>";
+  const domain = { uuid: crypto.randomUUID(), xml, summary: {} };
   const health = new Health();
   let attempts = 0;
-  const cleanup = { isNeeded: () => true, run: () => ++attempts === 1 ? Promise.reject(error) : undefined };
+  const cleanup = {
+    isNeeded: () => true,
+    needsOtherPools: true,
+    run: () => ++attempts === 1 ? Promise.reject(error) : undefined,
+  };
   const recovery = new DiskRecovery(
     {
       monitor: { domains: () => [domain], domain: () => domain },
@@ -20,6 +26,7 @@ function hostWhoseCleanupFails(error: VirtxError, isLeftOver = false) {
       work: { queued: (_uuid: string, _verb: string, _options: object, task: () => unknown) => task() },
       queue: { has: () => false, list: () => ({ waiting: [] }) },
       hooks: { diskCleanups: [cleanup] },
+      temporarySnapshots: () => ({ recover: merge }),
       streams: { review() {} },
       owed: { attempted() {} },
       desired: { isLeftOver: () => Promise.resolve(isLeftOver) },
@@ -58,4 +65,11 @@ Deno.test("DiskRecovery adds no problem to that of a libvirt that is away", asyn
 Deno.test("DiskRecovery leaves a VM alone that another host has restarted", async () => {
   const pass = hostWhoseCleanupFails(new VirtxError("conflict", "another host has restarted it"), true);
   assert.deepEqual(await pass(), { attempts: 0, problems: 0 });
+});
+
+Deno.test("DiskRecovery merges temporary overlays although the pool of their backup hangs", async () => {
+  const merge = mock.fn();
+  const pass = hostWhoseCleanupFails(new VirtxError("storage_unavailable", "it hangs"), false, merge);
+  assert.deepEqual(await pass(), { attempts: 1, problems: 1 });
+  assert.equal(merge.mock.callCount(), 1);
 });

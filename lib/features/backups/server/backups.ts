@@ -227,7 +227,7 @@ export class Backups implements BackupUseCases {
         return await unlessDisowned(copy, signal, msg`Cannot ${what}`);
       } finally {
         await this.#room.release(uuid);
-        await this.#end(uuid, run, control).catch((error) =>
+        await this.#end(uuid, run).catch((error) =>
           logFailure(log, "warn", "cannot tidy up after a backup yet", error, { vm: uuid })
         );
       }
@@ -522,14 +522,19 @@ export class Backups implements BackupUseCases {
     });
   }
 
-  /** The merge is part of the backup, or the next one could begin first and add its own layer. */
-  async #end(uuid: string, run: Run, control?: OperationControl): Promise<void> {
-    const { work, temporarySnapshots } = this.#o;
+  async #end(uuid: string, run: Run): Promise<void> {
     await lockDisks(run);
     await this.close(uuid);
-    // Whoever has interrupted it goes first. The recovery then merges, on whichever host has the VM.
-    if (run.snapshot === "none" || run.running.signal.aborted || work.isClosing) return;
-    await (await temporarySnapshots()).remove(uuid, run.running, control);
+  }
+
+  /**
+   * The merge is part of each attempt, or the next one would add its own layer. It comes before all cleanups
+   * in the backup's pool, which may hang.
+   */
+  async #merge(uuid: string, { snapshot, running }: Run, control?: OperationControl): Promise<void> {
+    if (snapshot !== "taken") return;
+    await this.#room.release(uuid);
+    await (await this.#o.temporarySnapshots()).remove(uuid, running, { control, isQueued: true });
   }
 
   /** Begins again if the increments differ from their disk, or if no snapshot can be read. */
@@ -541,6 +546,8 @@ export class Backups implements BackupUseCases {
   ): Promise<StoredBackup> {
     const { log } = this.#o;
     try {
+      await using ending = new AsyncDisposableStack();
+      ending.defer(() => this.#merge(uuid, run, control));
       return await this.#copy(uuid, request, run, control);
     } catch (error) {
       if (run.signal.aborted) throw error;
@@ -557,6 +564,7 @@ export class Backups implements BackupUseCases {
       log.warn("cannot back a VM up from a snapshot", { vm: uuid, reason: cause.message });
       control?.warn(errorDetail(cause));
       run.snapshot = "failed";
+      run.running.changeKind("backup");
       return await this.#copyOrRepeat(uuid, request, run, control);
     }
   }
@@ -587,7 +595,7 @@ export class Backups implements BackupUseCases {
         run.snapshot = "taken";
         return {
           plan,
-          started: await begin(plan, () => beginSnapshotBackup(this.#o, plan, disks, signal, control)),
+          started: await begin(plan, () => beginSnapshotBackup(this.#o, plan, disks, run, control)),
         };
       }
       const references = await beginReferences(this.#o, plan, control);
@@ -642,10 +650,10 @@ export class Backups implements BackupUseCases {
     };
     return await onStorage(cannot, async () => {
       await fault?.("backup.begun");
-      await this.#room.watching(place, begun.ended, signal, begun.watch);
+      const { signal = run.signal, watch } = begun;
+      await this.#room.watching(place, begun.ended, signal, watch);
       await fault?.("backup.copied");
-      const backup =
-        await (begun.watch ? this.#room.watching(place, complete, signal, begun.watch) : complete(signal));
+      const backup = await (watch ? this.#room.watching(place, complete, signal, watch) : complete(signal));
       await fault?.("backup.finished");
       return backup;
     });

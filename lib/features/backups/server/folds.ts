@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import type { Logger } from "../../../diagnostics/log.ts";
 import type { Mode } from "../../../model/dry_run.ts";
-import { errorDetail, VirtxError } from "../../../model/error.ts";
+import { errorDetail, isNoSpace, VirtxError } from "../../../model/error.ts";
 import { msg, safe } from "../../../model/message.ts";
 import { ceilSize } from "../../../model/sizes.ts";
 import type { HeldSlot } from "../../../registry/work_slots.ts";
@@ -13,7 +13,7 @@ import { leftoversOf } from "../../../storage/backups/folding.ts";
 import { toMiB } from "../../../storage/image.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
 import type { Track } from "./plans.ts";
-import { isNoSpace, type SpaceReservations } from "./reservation.ts";
+import type { SpaceReservations } from "./reservation.ts";
 import type { BackupServices } from "./targets.ts";
 
 const SLOT_POLL_MS = 1_000;

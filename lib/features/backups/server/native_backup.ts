@@ -31,7 +31,9 @@ export interface BegunBackup {
   readonly ended: (signal: AbortSignal) => Promise<void>;
   /** The disks that can still be read as they were at that instant, by their paths. */
   readonly snapshots?: ReadonlyMap<string, Content>;
-  /** Called every few seconds until the backup is complete. @throws VirtxError no_space, which ends it */
+  /** In the place of the backup's own signal, which it includes. */
+  readonly signal?: AbortSignal;
+  /** Called every few seconds until the backup is complete. */
   readonly watch?: () => Promise<void>;
   /** Throws if `snapshots` have changed. Call it after the last read. */
   readonly requireUnchanged?: () => Promise<void>;

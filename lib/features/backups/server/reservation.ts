@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { VirtxError } from "../../../model/error.ts";
+import { isNoSpace, VirtxError } from "../../../model/error.ts";
 import { msg } from "../../../model/message.ts";
 import { IMAGES_ROOT, SHARED_ROOT } from "../../../model/paths.ts";
 import { awaitedLater } from "../../../std/background.ts";
@@ -106,8 +106,4 @@ export class SpaceReservations {
 
 function keyOf(vm: string): string {
   return `backup of ${vm}`;
-}
-
-export function isNoSpace(error: unknown): error is VirtxError {
-  return error instanceof VirtxError && error.code === "no_space";
 }

@@ -107,6 +107,7 @@ export class BackupService implements LazyBackups {
     });
     hooks.diskCleanups.push({
       isNeeded: (xml) => readMark(xml, "backup") !== undefined,
+      needsOtherPools: true,
       run: async (vm) => {
         const backups = await this.backups();
         await work.onStorage(

@@ -17,7 +17,7 @@ import type { Storage } from "../../../storage/host/storage.ts";
 import type { RecordedChanges } from "../../../storage/layers.ts";
 import type { VmHooks } from "../../../vm/interfaces/hooks.ts";
 import type { OperationControl } from "../../../vm/operations/operation_handle.ts";
-import type { TakenSnapshot, TemporarySnapshots } from "../../../vm/snapshots/temporary.ts";
+import type { Copy, TakenSnapshot, TemporarySnapshots } from "../../../vm/snapshots/temporary.ts";
 import { jobDurationS, outlastsInterval } from "../model/job_duration.ts";
 import { isComparisonDue } from "./comparison.ts";
 import {
@@ -29,7 +29,6 @@ import {
   type Source,
 } from "./guest_backup.ts";
 import type { BegunBackup } from "./native_backup.ts";
-import { isNoSpace } from "./reservation.ts";
 
 /** A disk's pool must have this share of the disk's data free, for what the guest writes meanwhile. */
 const OVERLAY_SHARE = 0.1;
@@ -119,22 +118,24 @@ export async function beginSnapshotBackup(
   o: SnapshotBackupOptions,
   plan: GuestBackupPlan,
   planned: GuestDisks,
-  signal: AbortSignal,
+  reader: Copy,
   control?: OperationControl,
 ): Promise<BegunBackup> {
-  const { store, storage, hypervisor } = o;
+  const { store, storage } = o;
   const { place, bandwidthMiB, compress } = plan;
   const { disks, sources } = planned;
   const totalMiB = await reserveSnapshotBackup(plan, planned);
-  const { snapshot, changes } = await onStorage(msg`it has failed`, () => freeze(o, plan, planned, control))
+  const { snapshot, changes } = await onStorage(
+    msg`it has failed`,
+    () => freeze(o, plan, planned, reader, control),
+  )
     .catch((error) => {
-      throw signal.aborted || isDefect(error) ? error : new SnapshotFailed(errorDetail(error), error);
+      throw reader.signal.aborted || isDefect(error) ? error : new SnapshotFailed(errorDetail(error), error);
     });
   const contents = new Map<string, Content>();
   const copies: ((signal: AbortSignal) => Promise<void>)[] = [];
   for (const [index, source] of sources.entries()) {
     const { path, base, isFull } = source;
-    // The locks of a qemu-img that outlives a killed virtxd would hold up the merge for hours.
     const content = { ...await storage.layers.content(snapshot.chains.get(path) ?? []), isUnlocked: true };
     contents.set(path, content);
     const compression = compressionOf(store, plan, source);
@@ -147,14 +148,13 @@ export async function beginSnapshotBackup(
         : image.fill(content, signal, bandwidthMiB)
     );
   }
-  const live = await hypervisor.liveXml(place.vm);
-  const overlays = plan.paths.flatMap((path) => layersOver(live, path).slice(0, 1));
   let writtenMiB = 0;
   const total = Math.ceil(totalMiB);
   return {
     disks,
     consistency: snapshot.record.consistency === "frozen" ? "frozen" : "crash",
     snapshots: contents,
+    signal: snapshot.signal,
     async ended(signal) {
       plan.onJobEnded?.();
       // The size of a compressed image says nothing about how much has been read.
@@ -165,7 +165,6 @@ export async function beginSnapshotBackup(
       writtenMiB = total;
     },
     async watch() {
-      await requireRoomToMerge(storage, overlays);
       writtenMiB = Math.max(writtenMiB, await store.writtenMiB(place));
     },
     requireUnchanged: snapshot.check,
@@ -177,12 +176,13 @@ async function freeze(
   { hypervisor, storage, temporarySnapshots, fault }: SnapshotBackupOptions,
   { place, paths }: GuestBackupPlan,
   { sources, checkpoints }: GuestDisks,
+  reader: Copy,
   control?: OperationControl,
 ): Promise<{ readonly snapshot: TakenSnapshot; readonly changes: ReadonlyMap<string, RecordedChanges> }> {
   await hypervisor.backups.track(place.vm, checkpoints);
   await fault?.("backup.tracked");
   const request = { uuid: place.vm, verb: VERB, purpose: "backup", sources: paths, control } as const;
-  const snapshot = await (await temporarySnapshots()).take(request);
+  const snapshot = await (await temporarySnapshots()).take(request, reader);
   const changes = new Map<string, RecordedChanges>();
   for (const { path, since, bitmapFiles = [] } of sources) {
     if (since === undefined) continue;
@@ -191,25 +191,6 @@ async function freeze(
     changes.set(path, recorded);
   }
   return { snapshot, changes };
-}
-
-/** Ends the backup while the overlays can still be merged: a full pool would pause its guests. */
-async function requireRoomToMerge(
-  { layers, room }: SnapshotBackupOptions["storage"],
-  overlays: readonly string[],
-): Promise<void> {
-  const needs = new Map<string, number>();
-  for (const file of overlays) {
-    const pool = await room.poolOf(file);
-    needs.set(pool, (needs.get(pool) ?? 0) + await layers.physicalMiB(file));
-  }
-  for (const [pool, mib] of needs) {
-    await room.requireLeft(pool, Math.ceil(1.25 * mib)).catch((error) => {
-      throw isNoSpace(error)
-        ? VirtxError.wrap(error, msg`its temporary snapshot has grown too large`)
-        : error;
-    });
-  }
 }
 
 function waitingReplica(reason: MessageLike): MessageLike {

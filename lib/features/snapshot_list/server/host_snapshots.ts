@@ -7,6 +7,7 @@ import type { HostMonitor, LocalDomain } from "../../../host/monitor.ts";
 import type { ClusterSnapshot, ClusterSnapshotList } from "../../../model/api.gen.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { fileOf, named, sideFile } from "../../../model/storage/snapshot_tree.ts";
+import { lastingTree } from "../../../model/storage/temporary_layers.ts";
 import { forEachConcurrently } from "../../../std/concurrently.ts";
 import { delay } from "../../../std/delay.ts";
 import { settlesWithin } from "../../../std/timeout.ts";
@@ -114,7 +115,7 @@ export class HostSnapshots implements Disposable {
 function entryOf({ uuid: vm, xml, summary }: LocalDomain): Entry {
   if (xml === undefined) return { xml: "", snapshots: [], problem: "libvirt does not return its definition" };
   try {
-    const tree = readTree(xml);
+    const tree = lastingTree(readTree(xml));
     const snapshots = named(tree).map((snapshot) => {
       const { id, name, description, taken, consistency, job } = snapshot;
       const layers = Object.entries(snapshot.layers).map(([disk, id]) => fileOf({ disk, id }));

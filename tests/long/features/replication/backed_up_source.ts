@@ -38,8 +38,8 @@ export class BackedUpSource {
     return new BackedUpSource(sites, vm);
   }
 
-  async setJob({ flags = "", bandwidthMiB = 1 } = {}): Promise<void> {
-    const settings = `--schedule '0 0 29 2 *' --bandwidth ${bandwidthMiB}MiB --pool /vms --keep-last 50`;
+  async setJob({ flags = "", bandwidthMiB = 1, pool = "/vms" } = {}): Promise<void> {
+    const settings = `--schedule '0 0 29 2 *' --bandwidth ${bandwidthMiB}MiB --pool ${pool} --keep-last 50`;
     await this.desk.must(`virtx backup job set slow --vm db ${settings} ${flags}`);
   }
 
@@ -77,7 +77,10 @@ export class BackedUpSource {
     const earliest = await this.vm.acknowledged();
     const job = this.desk.sh("virtx backup job run slow --wait", 600_000);
     const ended = awaitedLater(job.then(({ stdout, stderr }) => stdout + stderr, String));
-    await this.desk.shows("virtx snapshot list db | grep -q backup- && echo begun", /begun/);
+    await this.desk.shows(
+      `virsh dumpxml --inactive ${this.vm.uuid} | grep -q '"name":"backup-' && echo begun`,
+      /begun/,
+    );
     return { earliest, latest: await this.vm.acknowledged(), ended };
   }
 

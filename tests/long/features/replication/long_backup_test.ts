@@ -6,6 +6,8 @@
 import assert from "node:assert/strict";
 import { awaitedLater } from "../../../../lib/std/background.ts";
 import { decodeManifest, encodeManifest } from "../../../../lib/storage/backups/backup_manifest.ts";
+import { until } from "../../../../scripts/lab/until.ts";
+import { FuseStorage } from "../../../lab/support/fuse_storage.ts";
 import { TwoSites } from "../../../lab/support/two_sites.ts";
 import { dependentSteps } from "../../../support/dependent_steps.ts";
 import { IS_LONG, sampleOf } from "../../../support/walk_length.ts";
@@ -32,6 +34,7 @@ Deno.test("a long backup lets its VM's replication go on, and its snapshot is al
     await source.setJob({ bandwidthMiB: FULL_BANDWIDTH_MIB });
     const backup = await source.beginSlowBackup();
     assert.ok(await source.hasSnapshot());
+    assert.equal(await desk.must("virtx snapshot list db -o name"), "");
     await source.requireCycle({ isDuringBackup: true });
     assert.equal(await source.requireBackup(backup), "there is no backup to build on");
     assert.equal(await source.hasSnapshot(), false);
@@ -135,6 +138,26 @@ Deno.test("a long backup lets its VM's replication go on, and its snapshot is al
     vm.desk = sites.desk(3);
     await ended;
     assert.equal((await source.backups()).length, count);
+    await source.requireAllWell();
+  });
+
+  await step("the overlay is merged while the backup's pool hangs", async () => {
+    const at = "/vms/ds/nas";
+    await desk.must(`mkdir /vms/nas ${at}`);
+    // bindfs hides other hosts' locks, so it would fail the check of a new pool.
+    for (const one of [desk, vm.desk]) await one.must(`mount --bind /vms/nas ${at}`);
+    await vm.desk.must(`virtx storage add ${at} && umount --lazy ${at}`);
+    await using nas = await FuseStorage.mount(vm.desk.host, { from: "/vms/nas", at });
+    await source.setJob({ pool: at });
+    const { ended } = await source.beginSlowBackup();
+    await desk.shows("find /vms/nas -name '*.qcow2' -size +1M", /disk0/);
+    await desk.must("virtx backup job delete slow");
+    {
+      using _hanging = nas.hang();
+      await until("the merge", async () => !await source.hasSnapshot() || undefined, 120_000, 1_000);
+      await vm.check();
+    }
+    await ended;
     await source.requireAllWell();
   });
 });

@@ -2,10 +2,14 @@
 /** Turns the VM that a remote has taken into the beginning of its replica. */
 import { layersOver } from "../../../../domain_xml/checks/disk_files.ts";
 import { macvtapNics } from "../../../../domain_xml/copies/macvtap.ts";
+import { readTree } from "../../../../domain_xml/copies/snapshots.ts";
 import { parseDomainXml } from "../../../../domain_xml/parse.ts";
+import { ifReadable } from "../../../../domain_xml/xml/if_readable.ts";
 import { OFF } from "../../../../model/cluster/desired_state.ts";
 import type { Mode } from "../../../../model/dry_run.ts";
 import { ignoring, VirtxError } from "../../../../model/error.ts";
+import { fileOf } from "../../../../model/storage/snapshot_tree.ts";
+import { temporaryLayers } from "../../../../model/storage/temporary_layers.ts";
 import { UNTIL_EMPTIED } from "../../../../model/storage/trash.ts";
 import { allDisks, isWritten, ownsStorage, type VmDeleteOptions } from "../../../../model/vm.ts";
 import { nameBelowRoot } from "../../../../storage/location.ts";
@@ -45,6 +49,8 @@ export async function demote(
   let bitmaps: readonly string[] = [];
   await reserveDeparted(site, record);
   if (monitor.domain(vm) !== undefined) {
+    // The deletion would be refused only after the disks have been copied.
+    site.work.requireFree(vm, "disk-change", site.vms.what(vm, "delete"));
     const xml = await hypervisor.definition(vm);
     bitmaps = Object.keys(readTracking(xml)?.checkpoints ?? {}).map(bitmapOf);
     await recordDevices(site, record, xml, point);
@@ -141,7 +147,9 @@ function deletionOf(xml: string, hasMoved: boolean): VmDeleteOptions {
   const written = allDisks(parseDomainXml(xml).def).filter(isWritten);
   const alsoDisks = written.filter((disk) => !ownsStorage(disk) && problemOf(xml, disk.path) === undefined)
     .map(({ path }) => path);
-  const hasSnapshots = written.some(({ path }) => layersOver(xml, path).length > 0) ||
+  const temporary = ifReadable(() => temporaryLayers(readTree(xml)))?.map(fileOf) ?? [];
+  const hasSnapshots =
+    written.some(({ path }) => layersOver(xml, path).some((file) => !temporary.includes(file))) ||
     Object.keys(retainedIn(xml)).length > 0;
   return {
     deletestorage: true,
