@@ -35,6 +35,8 @@ Deno.test("a long backup lets its VM's replication go on, and its snapshot is al
     const backup = await source.beginSlowBackup();
     assert.ok(await source.hasSnapshot());
     assert.equal(await desk.must("virtx snapshot list db -o name"), "");
+    const switchover = sites.hosts.daemon(1).json("POST", `/vms/${vm.uuid}/switchover`, { force: 1 });
+    await assert.rejects(switchover, /it is being backed up/);
     await source.requireCycle({ isDuringBackup: true });
     assert.equal(await source.requireBackup(backup), "there is no backup to build on");
     assert.equal(await source.hasSnapshot(), false);

@@ -60,6 +60,7 @@ export class Handovers {
   /** The dry run of {@link switchOver}. Returns warnings. */
   async check(vm: string, options: Options): Promise<readonly string[]> {
     this.#site.vms.find(vm, VERB);
+    this.#site.work.requireFree(vm, "disk-change", this.#site.vms.what(vm, VERB));
     const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
     const { losses = [], warnings } = await this.#checkAll(record, options);
     return [...boundedLosses(losses), ...warnings, ...this.#delays(record, isNew)];
@@ -72,11 +73,11 @@ export class Handovers {
    * leaves a replicated VM, and the next attempt goes on with the data that has arrived.
    */
   async switchOver(vm: string, options: Options, control: WorkflowControl): Promise<void> {
-    const { vms, work, replications } = this.#site;
+    const { vms, replications } = this.#site;
     const senders = this.#senders;
     const { remote, pools, networks } = options;
     vms.find(vm, VERB);
-    work.requireFree(vm, "capture", vms.what(vm, VERB));
+    this.#requireFree(vm);
     const { record, isNew } = await this.#explained(vm, () => this.#plannedRecord(vm, options));
     for (const warning of this.#delays(record, isNew)) control.warn(warning);
     if ((remote ?? pools ?? networks) === undefined) {
@@ -90,7 +91,7 @@ export class Handovers {
         const copy = (): Promise<unknown> => senders.sync(vm, { control, keep: 0 });
         senders.interrupt(vm);
         await this.#explained(vm, () => senders.exclusively(vm, copy, control.signal));
-        work.requireFree(vm, "capture", vms.what(vm, VERB));
+        this.#requireFree(vm);
       }
       await this.#switchReplicated(vm, options, control);
     } catch (error) {
@@ -102,6 +103,12 @@ export class Handovers {
         { cause: error },
       );
     }
+  }
+
+  /** A cycle can run beside a long backup or clone, but the last step deletes the VM. @throws VmBusy */
+  #requireFree(vm: string): void {
+    const { vms, work } = this.#site;
+    for (const kind of ["capture", "disk-change"] as const) work.requireFree(vm, kind, vms.what(vm, VERB));
   }
 
   /** Warnings of what makes a switchover take longer than one cycle. */
@@ -146,6 +153,8 @@ export class Handovers {
       senders.interrupt(vm);
       // Most changes are sent, and the earlier points merged, while the guest still runs.
       await senders.exclusively(vm, async () => {
+        // Disks with an overlay would have to be copied to become the replica.
+        await (await this.#site.temporarySnapshots()).recover(vm);
         // An obstacle should not cost the earlier points.
         const record = await senders.source(vm);
         if (senders.stateOf(record).last) await this.#checkRemote(record, options);
