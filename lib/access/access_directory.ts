@@ -1,4 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
+import { isAway } from "../model/error.ts";
 import { errnoCode } from "../posix/errno.ts";
 import type { Tree } from "../posix/tree.ts";
 import { type FaultHook, noFault } from "../std/fault.ts";
@@ -46,7 +47,13 @@ export class AccessDirectory {
 
   /** The copy of the latest list, or undefined if there is none. */
   async latest(): Promise<string | undefined> {
-    return await this.#read(LATEST);
+    const text = await this.#read(LATEST);
+    if (text !== undefined) return text;
+    // That fails below a missing mount, where nobody has removed the list.
+    await this.#tree.missing(DIRECTORY).catch((error) => {
+      if (isAway(error)) throw error;
+    });
+    return undefined;
   }
 
   /** Replaces the copy of the latest list. */

@@ -130,6 +130,8 @@ export interface ApiOptions extends ServiceOptions, ClusterServices, StorageServ
   readonly stale: () => number | undefined;
   /** Why this host may not know all hosts and VMs. Without it, it always does. */
   readonly unsure?: () => string | undefined;
+  /** Set while the start waits for libvirt. Most requests are then refused with it. */
+  readonly standInReason?: string | undefined;
   readonly log: Logger;
   /** What /metrics shows. Without it, only the API's own figures. */
   readonly metrics?: Metrics;
@@ -242,6 +244,7 @@ export function createApp(o: ApiOptions): Api {
     auditing: o.audit?.auditing,
     effectsOf: o.effectsOf,
     riskOf: o.riskOf,
+    standInReason: o.standInReason,
     storage,
   });
   const tracking = new Tracking({ operations, inventory, hostUuid, storage });

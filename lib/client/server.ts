@@ -56,7 +56,8 @@ export interface ServerOptions {
 
 /**
  * The cluster as one server, behind one or several endpoints. The endpoint that answered last is asked first.
- * If it does not answer, the others are tried, unless a change may already have reached it.
+ * If it does not answer or is still starting, the others are tried, unless a change may already have reached
+ * it.
  */
 export class Server implements Disposable {
   readonly #o: ServerOptions;
@@ -229,6 +230,7 @@ export class Server implements Disposable {
     const failures: Failure[] = [];
     const count = this.#o.endpoints.length;
     const first = this.#current; // a concurrent request may change it
+    let starting: VirtxError | undefined;
     for (let n = 0; n < count; n++) {
       const at = (first + n) % count;
       try {
@@ -244,14 +246,18 @@ export class Server implements Disposable {
           if (renews && await this.#renew(used)) return await this.#try(ask, repeatable, false);
           throw notLoggedIn(this.#o.endpoints[at] ?? "", error, used);
         }
+        const mayRepeat = typeof repeatable === "function" ? repeatable() : repeatable;
+        if (error instanceof VirtxError && error.code === "starting" && mayRepeat) {
+          starting ??= error;
+          continue;
+        }
         const isUnreachable = error instanceof VirtxError && error.kind === "unreachable";
         if (!isUnreachable || error instanceof AnswerError) throw error;
-        const mayRepeat = typeof repeatable === "function" ? repeatable() : repeatable;
         if (!isConnectFailure(error) && !mayRepeat) throw error;
         failures.push({ endpoint: this.#o.endpoints[at] ?? "", error });
       }
     }
-    throw unreachable(failures, used);
+    throw starting ?? unreachable(failures, used);
   }
 
   #client(at: number): ApiClient {

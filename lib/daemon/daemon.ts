@@ -8,6 +8,7 @@ import type { Metrics } from "../diagnostics/metrics.ts";
 import { systemClock } from "../std/clock.ts";
 import { TimeScale } from "../std/time_scale.ts";
 import { settlesWithin } from "../std/timeout.ts";
+import { LateMounts } from "../storage/late_mounts.ts";
 import { openAccess } from "./access.ts";
 import { openAdmission } from "./admission.ts";
 import { libvirtCertificates, openCertificates } from "./certificates.ts";
@@ -49,6 +50,8 @@ export interface DaemonOptions {
   readonly hooks: TestHooks;
   /** Makes this host a member of a secure cluster. */
   readonly securing?: SecuringUseCases | undefined;
+  /** Called if requests are served while the start waits for libvirt, with what /readyz answers then. */
+  readonly onStandIn?: ((readiness: () => Readiness) => void) | undefined;
   /** Aborts the start. */
   readonly signal: AbortSignal;
 }
@@ -79,7 +82,7 @@ export class Daemon {
 
   /**
    * Resolves once all requests can be served. A step that fails, or an abort, releases what the steps before
-   * it acquired, in reverse order.
+   * it acquired, in reverse order. It waits for libvirt for ever, unless this host has never reached it.
    * @throws StartFailure if something is missing that virtxd needs
    */
   static async start(options: DaemonOptions): Promise<Daemon> {
@@ -102,13 +105,19 @@ export class Daemon {
       metrics,
       securing: options.securing,
       fault: haltingFault(hooks, log),
+      lateMounts: hooks.root === undefined ? held.use(new LateMounts(log)) : undefined,
       signal,
     };
-    const serf = await openSerf(held, context);
+    const firstAgent = held.use(new AsyncDisposableStack());
+    let serf = await openSerf(firstAgent, context);
     signal.throwIfAborted();
     const libvirt = libvirtCertificates(context);
     await libvirt?.update(undefined); // it may not start without them
-    const host = await openHost(held, context);
+    const host = await openHost(held, context, async (awaited) => {
+      await firstAgent.disposeAsync(); // nobody would read its events
+      await (await import("./stand_in.ts")).standIn(context, awaited, options);
+      serf = await openSerf(held, context);
+    });
     requireOwn(credentials, host.hostUuid);
     signal.throwIfAborted();
     const others = await openCluster(held, context, host, serf);

@@ -61,14 +61,16 @@ export class Recovery implements Mounted, Disposable {
       blocking: true,
     });
     this.#retries = new Job(async () => {
-      if (this.#done) return;
+      if (this.#done) return true;
+      if (await this.#mount.check() !== undefined) return false;
       await settle();
       this.#done = true;
       this.#health.clear(CAUSE);
+      return true;
     }, {
       backoff: { firstMs: RETRY_MS, maxMs: RETRY_MS },
       onFailure: (error) => logFailure(this.#log, "warn", "cannot recover unfinished changes yet", error),
-    });
+    }).runIn(RETRY_MS); // the end of a hang is no return of the mount
     this.#mount.onReturn(() => this.#retries?.run());
   }
 }

@@ -6,7 +6,7 @@ import type { Core } from "./feature.ts";
 /** Scans confirm in their next runs what they have found, which has to be over first. */
 const QUIET_MS = 120_000;
 
-type Parts = Pick<Core, "monitor" | "operations" | "files" | "hypervisor">;
+type Parts = Pick<Core, "monitor" | "operations" | "files" | "mount" | "hypervisor">;
 
 /**
  * Lets a single host rest while it has no guest, operation or client: most of its periodic work then runs
@@ -15,13 +15,13 @@ type Parts = Pick<Core, "monitor" | "operations" | "files" | "hypervisor">;
  */
 export function restWhileIdle(
   held: AsyncDisposableStack,
-  { monitor, operations, files, hypervisor }: Parts,
+  { monitor, operations, files, mount, hypervisor }: Parts,
   listeners: { hasConnections(): boolean },
 ): void {
   let revision = monitor.revision;
   const look = (): void => {
     const isBusy = monitor.revision !== revision || !hypervisor.connected || listeners.hasConnections() ||
-      files.refusal() !== undefined || files.hasWaitedFor(REST_BEAT_MS / 2) ||
+      (files.refusal() ?? mount.refusal) !== undefined || files.hasWaitedFor(REST_BEAT_MS / 2) ||
       [...monitor.domains()].some(isActive) || operations.list({ state: "running", limit: 1 }).length > 0;
     revision = monitor.revision;
     if (isBusy) wake();

@@ -127,7 +127,13 @@ async function serve(o: DaemonOptions & { readonly onStarted: () => void }): Pro
   log.info("starting", { version: o.version, pid: Deno.pid, libvirt: config.libvirtUri });
   using manager = ServiceManager.find(Deno.env);
   const aborted = untilAborted(signal);
-  const starting = Daemon.start(o);
+  const starting = Daemon.start({
+    ...o,
+    onStandIn(readiness) {
+      o.onStarted();
+      manager?.serving(readiness);
+    },
+  });
   let daemon: Daemon | undefined;
   try {
     starting.catch(() => {}); // nobody waits for it once the signal has come
@@ -137,7 +143,7 @@ async function serve(o: DaemonOptions & { readonly onStarted: () => void }): Pro
     log.error("cannot start", { reason: error.message, hint: error.hint });
     return error.kind;
   }
-  // nothing is served yet, and unfinished changes are in the journal
+  // no change is served yet, and unfinished changes are in the journal
   if (daemon === undefined) return undefined;
   o.onStarted();
   const ms = Math.round(performance.now());

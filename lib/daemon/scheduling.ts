@@ -33,7 +33,7 @@ export interface Scheduling {
 /** Continues an interrupted drain or rolling reboot, and starts the rebalancing if it is configured. */
 export function openScheduling(
   held: AsyncDisposableStack,
-  { config, directories, clock, log, health, timeScale }: StartContext,
+  { config, directories, clock, log, health, timeScale, standInReason }: StartContext,
   parts: LocalHost & OtherHosts & SharedStorage & VmManagement & Pick<Access, "access">,
 ): Scheduling {
   const { hostUuid, files, storage, objects: { rollingReboot } } = parts;
@@ -60,6 +60,8 @@ export function openScheduling(
       log,
     });
   };
+  const scheduling = { admissionControl: new AdmissionControl(parts), scheduler };
+  if (standInReason) return scheduling;
   const continueDrain = async () => {
     const last = await readIfAny(drainPath);
     if (last !== undefined && !/"phase":"(drained|resumed)"/.test(last)) await (await scheduler()).drains();
@@ -90,5 +92,5 @@ export function openScheduling(
     const rebalance = async () => await (await scheduler()).rebalance(config.rebalanceMoves);
     held.use(regularly(config.rebalanceInterval, rebalance, failed("cannot plan a rebalancing")));
   }
-  return { admissionControl: new AdmissionControl(parts), scheduler };
+  return scheduling;
 }

@@ -64,6 +64,7 @@ export async function serveApi(
     riskOf: (operation, vm) => operationWarning(parts, operation, vm),
     hosts,
     unsure: parts.unsure,
+    standInReason: context.standInReason,
     isAccused: () => cluster.isAccused,
     operations,
     admission: parts.admission,
@@ -140,7 +141,7 @@ export async function serveApi(
     peers,
     storage: files,
     version,
-    stale: () => monitor.staleSince,
+    stale: () => context.standInReason ? undefined : monitor.staleSince,
     storageMiB: () => room.mib(),
     readiness: () => readiness(parts, health),
     problems,
@@ -173,7 +174,9 @@ export async function serveApi(
   const addresses = [
     ...config.listen.map((address) => credentials ? { ...address, tls: credentials, ...clients } : address),
     ...(config.socket === null ? [] : [{ path: config.socket, group }]),
-    ...(credentials ? hostAddresses(config).map((address) => ({ ...address, credentials })) : []),
+    ...(credentials && !context.standInReason
+      ? hostAddresses(config).map((address) => ({ ...address, credentials }))
+      : []),
   ];
   const listeners: Listeners = await step(
     `ss -ltnxp shows who listens where, ip address the addresses of this host; a socket has to be below ${directories.run}`,

@@ -3,7 +3,6 @@ import { learnMachine } from "../host/machine.ts";
 import type { Defaults } from "../model/api.gen.ts";
 import { VirtxError } from "../model/error.ts";
 import { IMAGES_ROOT, isBelow } from "../model/paths.ts";
-import { errnoCode } from "../posix/errno.ts";
 import { MOUNTS_FILE, mountsParser } from "../posix/mounts.ts";
 import { RemoteFiles } from "../posix/remote_files.ts";
 import { LookingFiles, ThriftyWorker } from "../posix/thrifty_worker.ts";
@@ -19,12 +18,13 @@ import { StackLocks } from "../registry/stack_locks.ts";
 import { STACKS } from "../registry/stacks.ts";
 import { VOLUME_POOLS, volumePoolRecords } from "../registry/volume_pool_record.ts";
 import { inBackground } from "../std/background.ts";
+import { isStorageRoot, readBootMounts } from "../storage/boot_mounts.ts";
 import { StorageMount } from "../storage/mount.ts";
 import { encryptionOf } from "../storage/pool_encryption.ts";
 import { configuredGfs2StallS } from "../storage/gfs2/stall.ts";
 import { PoolWatch } from "../storage/pool_watch.ts";
 import { Storage } from "../storage/host/storage.ts";
-import { type RememberedStorage, StorageMemory } from "../storage/storage_memory.ts";
+import { StorageMemory } from "../storage/storage_memory.ts";
 import { HostIdentity } from "../vm/ownership/host_identity.ts";
 import type { OtherHosts } from "./cluster.ts";
 import { openLeases } from "./leases.ts";
@@ -64,7 +64,7 @@ export interface SharedStorage {
 }
 
 /**
- * Opens the shared storage. If it was there before and is not now, the daemon starts without it.
+ * Opens the shared storage. If it is missing or hangs, the daemon starts without it.
  * @throws StartFailure
  */
 export async function openStorage(
@@ -73,7 +73,7 @@ export async function openStorage(
   host: LocalHost & OtherHosts,
 ): Promise<SharedStorage> {
   const { hostUuid, libc, inventory, cluster } = host;
-  const { config, directories, clock, log, health, fault } = context;
+  const { config, directories, clock, log, health, fault, standInReason } = context;
   const root = directories.shared;
   const mountsIn = mountsParser();
   const mounts = () =>
@@ -84,10 +84,6 @@ export async function openStorage(
   const machine = learnMachine(libc);
   const memory = new StorageMemory(directories.stateFile(hostUuid, "storage.json"), machine);
   const remembered = await step(`can root read and write ${directories.state}?`, () => memory.read());
-  await step(
-    "is the shared storage mounted at /vms? On new storage, and on a host on its own: mkdir -p /vms/ds",
-    () => requireStorage(tree, remembered),
-  );
   // Until the storage can be read, this machine counts as the host if it was the host before and no other
   // machine is.
   const isHost = remembered !== undefined && !remembered.copied && await cluster.twin() === undefined;
@@ -106,6 +102,10 @@ export async function openStorage(
       host: name,
       files,
       restrictWrites: (to) => files.restrictWrites(to),
+      setAbsence: (reason) => files.setAbsence(reason),
+      mountPoints: async () =>
+        directories.testRoot ? [] : (await readBootMounts()).filter(isStorageRoot).map(({ path }) => path),
+      standingRefusal: standInReason === undefined ? undefined : new VirtxError("starting", standInReason),
       memory,
       objection: () => identity.objection(),
       told: () => cluster.toldStorages(),
@@ -117,10 +117,10 @@ export async function openStorage(
     }),
   );
   // Writes are unrestricted until the first check, and would land below a missing mount.
-  if (remembered) await mount.check();
+  await mount.check();
   const recovery = held.use(new Recovery(mount, health, log));
   const leases = held.use(openLeases(context, host, tree, mount));
-  await step(`can root read and write ${directories.state}?`, () => leases.start());
+  if (!standInReason) await step(`can root read and write ${directories.state}?`, () => leases.start());
   const seals = await openRecordSeals(held, context, host);
   const cache = held.use(await ObjectCache.open(directories.stateFile(hostUuid, "objects.json"), log));
   const store = { tree, seal: seals?.objects, cache, health };
@@ -187,17 +187,6 @@ export async function openStorage(
     kinds,
     objects,
   };
-}
-
-/** Fails if there is no storage on a host that never had one. Otherwise StorageMount knows what to expect. */
-async function requireStorage(tree: Tree, remembered: RememberedStorage | undefined): Promise<void> {
-  const found = await tree.files.lstat(tree.at("ds")).catch((error) => {
-    if (remembered && errnoCode(error) !== undefined) return undefined;
-    throw error;
-  });
-  if (!found?.isDirectory && !remembered) {
-    throw new VirtxError("unavailable", `the shared storage has no directory ${tree.at("ds")}`);
-  }
 }
 
 /** Starts this program again as a Worker, in which main.ts serves files. */

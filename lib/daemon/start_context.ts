@@ -9,6 +9,7 @@ import type { TrustedAuthorities } from "../pki/trusted_authorities.ts";
 import type { Clock } from "../std/clock.ts";
 import type { FaultHook } from "../std/fault.ts";
 import type { TimeScale } from "../std/time_scale.ts";
+import type { LateMounts } from "../storage/late_mounts.ts";
 import type { Config } from "./settings.ts";
 import type { RecentLog } from "../diagnostics/recent_log.ts";
 
@@ -18,10 +19,18 @@ const RUN_DIRECTORY = "/run/virtxd";
 /** The directories in which the daemon keeps its files. */
 export class Directories {
   readonly #testRoot: string | undefined;
+  /** For files that are only valid until the next boot. */
+  readonly run: string;
 
   /** @param testRoot a directory that replaces all others, for tests */
-  constructor(testRoot: string | undefined) {
+  constructor(testRoot: string | undefined, run: string = testRoot ?? RUN_DIRECTORY) {
     this.#testRoot = testRoot;
+    this.run = run;
+  }
+
+  /** The same with a directory inside {@link run} in its place. */
+  withRunBelow(name: string): Directories {
+    return new Directories(this.#testRoot, `${this.run}/${name}`);
   }
 
   get testRoot(): string | undefined {
@@ -31,11 +40,6 @@ export class Directories {
   /** The shared storage. */
   get shared(): string {
     return this.#testRoot ?? SHARED_ROOT;
-  }
-
-  /** For files that are only valid until the next boot. */
-  get run(): string {
-    return this.#testRoot ?? RUN_DIRECTORY;
   }
 
   /** For files that last. */
@@ -78,6 +82,10 @@ export interface StartContext {
   readonly securing?: SecuringUseCases | undefined;
   /** Called at the named steps of a change, for tests. */
   readonly fault: FaultHook | undefined;
+  /** Undefined in tests, whose storage is a plain directory. */
+  readonly lateMounts?: Pick<LateMounts, "poolsTried"> | undefined;
+  /** Set only for the parts of the stand-in, which must not act: what it waits for. See stand_in.ts. */
+  readonly standInReason?: string | undefined;
   /** Aborts the start. */
   readonly signal: AbortSignal;
 }

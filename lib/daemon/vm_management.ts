@@ -152,8 +152,10 @@ export async function openVms(
       log,
     }),
   );
-  await ends.start();
-  held.use(listRunningGuests({ monitor, storage, lists: new RunningLists(tree), log }));
+  if (!context.standInReason) {
+    await ends.start();
+    held.use(listRunningGuests({ monitor, storage, lists: new RunningLists(tree), log }));
+  }
   const vms: VmService = held.use(
     createVmService({
       track: (op, vm, work) => operations.run(unasked(op, vm), work).done,
@@ -202,7 +204,7 @@ export async function openVms(
       fault,
     }),
   );
-  await vms.primitives.owed.open();
+  if (!context.standInReason) await vms.primitives.owed.open();
   held.use(files.onReturn(() => vms.storageReturned()));
   held.use(mount.onReturn(() => vms.storageReturned()));
 
@@ -278,11 +280,12 @@ export async function openVms(
  * @throws StartFailure
  */
 export async function recoverVms(
-  { directories }: StartContext,
+  { directories, lateMounts }: StartContext,
   { recovery, identity, files, seals, vms, operations }: SharedStorage & VmManagement,
 ): Promise<void> {
   await step(`can ${directories.shared} be read and written?`, () =>
     recovery.begin(async () => {
+      await lateMounts?.poolsTried();
       await identity.renew();
       await files.whileAnswering(vms.recover());
       seals?.recovered();

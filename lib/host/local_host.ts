@@ -63,6 +63,20 @@ export async function learnLocalHost(
   };
 }
 
+/** A host whose libvirt has not described it yet. */
+export function blankLocalHost(uuid: string, name: string): LocalHost {
+  const def = {
+    name,
+    cpuarch: { arch: Deno.build.arch, vendor: "" },
+    cpudef: { model: "", nodes: 0, sockets: 0, cores: 0, threads: 0 },
+    tscfreq: 0,
+    sysinfo: { version: "", date: "" },
+    osid: "",
+    osv: "",
+  };
+  return { uuid, def, capacity: { cpus: 0, mhz: 0, loadFactor: 0 }, contexts: new Map() };
+}
+
 /**
  * The type of this host's domains. libvirt offers KVM only if its QEMU can use /dev/kvm, so `auto` needs no
  * other check.

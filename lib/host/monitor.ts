@@ -31,7 +31,7 @@ import { hostResources, type HostSample, withReservations } from "./figures.ts";
 import { reportMemoryProblems } from "./memory_problems.ts";
 import { FlawedDefinitions } from "./flawed_definitions.ts";
 import { isActive, type LocalDomain, LocalDomains, type Moment } from "./local_domains.ts";
-import { type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
+import { blankLocalHost, type DomainTypeSetting, learnLocalHost, type LocalHost } from "./local_host.ts";
 import { GuestEnds } from "./guest_ends.ts";
 import { IoErrors, type IoErrorsOptions, type IoPause } from "./io_errors.ts";
 import { parseCpuTimes, parseMeminfo } from "./proc.ts";
@@ -203,6 +203,20 @@ export class HostMonitor implements AsyncDisposable {
       domains: [...this.domains()].length,
       ms,
     });
+  }
+
+  /** Instead of {@link start}: shows a host of which only this is known, and never asks libvirt. */
+  standIn(uuid: string, name: string): void {
+    const { inventory, libc, clock } = this.#o;
+    const host = blankLocalHost(uuid, name);
+    this.#state = { host, domains: new LocalDomains(uuid, inventory, () => {}) };
+    this.#staleSince = clock();
+    const sample = {
+      cpu: parseCpuTimes(libc.readKernelFile("/proc/stat")),
+      memory: parseMeminfo(libc.readKernelFile("/proc/meminfo")),
+    };
+    const resources = hostResources(host.capacity, undefined, sample, []);
+    inventory.putHost({ uuid, def: host.def, cstate: HostState.active, lockid: 0, resources, ts: clock() });
   }
 
   /** The UUID of this host in libvirt. */

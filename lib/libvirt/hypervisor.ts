@@ -144,6 +144,9 @@ export class Hypervisor implements AsyncDisposable {
   readonly #figures: Figures;
   readonly #consoles: Consoles;
   readonly #pools: PoolDirectories;
+  readonly #connectMs: number;
+  /** The first connection, unless the last attempt has failed. */
+  #connecting: Promise<void> | undefined;
 
   private constructor(runtime: Runtime, o: HypervisorOptions) {
     const { uri, log, health, clock = systemClock, reconnectMs = 5_000, identity = () => undefined } = o;
@@ -155,6 +158,7 @@ export class Hypervisor implements AsyncDisposable {
       operation: operationTimeoutMs,
     };
     this.#uri = uri;
+    this.#connectMs = queryTimeoutMs;
     this.#log = log;
     this.#clock = clock;
     this.#nameOf = nameOf;
@@ -202,21 +206,40 @@ export class Hypervisor implements AsyncDisposable {
    * @throws VirtxError `unavailable` with libvirt's reason if it cannot be reached
    */
   static async open(options: HypervisorOptions): Promise<Hypervisor> {
-    const hypervisor = new Hypervisor(new Runtime(options.log), options);
-    const { uri, queryTimeoutMs = QUERY_TIMEOUT_MS } = options;
-    const connecting = hypervisor.#link.connect();
-    if (!await settlesWithin(queryTimeoutMs, connecting)) {
-      const dispose = () => hypervisor[Symbol.asyncDispose]();
-      inBackground(connecting.then(dispose, dispose));
-      throw libvirtAway(`Cannot connect to libvirt at ${uri}: no answer within ${queryTimeoutMs / 1000} s`);
-    }
+    const hypervisor = Hypervisor.create(options);
     try {
-      await connecting;
+      await hypervisor.connect();
       return hypervisor;
     } catch (error) {
-      await hypervisor[Symbol.asyncDispose]();
+      const dispose = () => hypervisor[Symbol.asyncDispose]();
+      if (hypervisor.#connecting) inBackground(hypervisor.#connecting.then(dispose, dispose));
+      else await dispose();
       throw error;
     }
+  }
+
+  /** Like {@link open}, for a caller that waits for libvirt. All calls fail before {@link connect}. */
+  static create(options: HypervisorOptions): Hypervisor {
+    return new Hypervisor(new Runtime(options.log), options);
+  }
+
+  /**
+   * Makes the first connection; later ones are made by themselves. It may be repeated, and then waits for an
+   * attempt that still hangs.
+   *
+   * @throws VirtxError `unavailable` with libvirt's reason if it cannot be reached
+   */
+  async connect(): Promise<void> {
+    const connecting = this.#connecting ??= awaitedLater(
+      this.#link.connect().catch((error) => {
+        this.#connecting = undefined;
+        throw error;
+      }),
+    );
+    if (await settlesWithin(this.#connectMs, connecting)) return await connecting;
+    throw libvirtAway(
+      `Cannot connect to libvirt at ${this.#uri}: no answer within ${this.#connectMs / 1000} s`,
+    );
   }
 
   /** Whether libvirt is connected, as far as is known. */
@@ -640,6 +663,7 @@ export class Hypervisor implements AsyncDisposable {
   }
 
   async #end(): Promise<void> {
+    await this.#connecting?.catch(() => {}); // its caller has got the error
     await Promise.all([this.#scheduler, this.#consoles].map((each) => each[Symbol.asyncDispose]()));
     await this.remotes[Symbol.asyncDispose]();
     await this.#link[Symbol.asyncDispose]();

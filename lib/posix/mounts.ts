@@ -44,10 +44,10 @@ export function mountsIn(mounts: string): readonly Mount[] {
     return [{
       id,
       device,
-      root: plain(root),
-      path: plain(path),
+      root: unescapeMountField(root),
+      path: unescapeMountField(path),
       type,
-      source: plain(source),
+      source: unescapeMountField(source),
       options: options.split(","),
     }];
   });
@@ -88,12 +88,14 @@ export function isNfs({ type }: Pick<Mount, "type">): boolean {
  * @param stats the text of {@link MOUNT_STATS_FILE}
  */
 export function nfsLeaseSeconds(path: string, stats: string): number | undefined {
-  const mounts = stats.split(/^device /m).filter((text) => plain(text).includes(` mounted on ${path} with `));
+  const mounts = stats.split(/^device /m).filter((text) =>
+    unescapeMountField(text).includes(` mounted on ${path} with `)
+  );
   const seconds = /^\s*nfsv4:.*\blease_time=(\d{1,6})\b/m.exec(mounts.at(-1) ?? "")?.[1];
   return seconds === undefined ? undefined : Number(seconds);
 }
 
-/** The kernel writes spaces and some other characters as octal numbers. */
-function plain(text: string): string {
+/** The kernel and fstab(5) write spaces and some other characters as octal numbers. */
+export function unescapeMountField(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, digits: string) => String.fromCharCode(parseInt(digits, 8)));
 }

@@ -120,6 +120,8 @@ export class RemoteFiles implements Responsive, Disposable {
   #writes: WriteGuard | VirtxError | undefined;
   /** The last condition for writes. It is kept while they are refused. */
   #known: WriteGuard | undefined;
+  /** See {@link setAbsence}. */
+  #absence: VirtxError | undefined;
 
   constructor(options: RemoteFilesOptions) {
     this.#o = options;
@@ -174,6 +176,15 @@ export class RemoteFiles implements Responsive, Disposable {
     if (!(to instanceof VirtxError)) this.#known = to;
   }
 
+  /**
+   * Says why the storage is not at its place, or that it is. Until there is a first condition for writes,
+   * {@link lstatDown} fails with that, so that nobody takes an empty mount point for a storage without
+   * records.
+   */
+  setAbsence(reason: VirtxError | undefined): void {
+    this.#absence = reason;
+  }
+
   static {
     for (const call of Object.keys(CALL_KINDS) as FileCall[]) {
       (this.prototype as Record<FileCall, unknown>)[call] ??= function (
@@ -209,7 +220,11 @@ export class RemoteFiles implements Responsive, Disposable {
     const mount = this.#mountOf(args);
     const refusal = this.#refusalOf(lane.kind) ?? this.#refusalAt(mount, lane.kind);
     if (refusal) throw refusal;
-    const provided = isRestricted(call) ? this.#writes : call === "lstatDown" ? this.#known : undefined;
+    const provided = isRestricted(call)
+      ? this.#writes
+      : call === "lstatDown"
+      ? this.#known ?? this.#absence
+      : undefined;
     if (provided instanceof VirtxError) throw provided;
     if (lane.waiting(mount) >= MAX_WAITING) {
       throw new VirtxError("overloaded", `storage "${this.#o.root}" is overloaded`, {

@@ -25,6 +25,8 @@ const RESTART_MS = 30_000;
 const BOOT_MS = 45_000;
 /** What a host lacks for a moment while it boots or shuts down. */
 const BOOT_CODES: ReadonlySet<string> = new Set<ProblemCode>([
+  "access_list_stale",
+  "ca_key_stale",
   "ca_unavailable",
   "gossip_failing",
   "host_port_blocked",

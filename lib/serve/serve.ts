@@ -9,7 +9,7 @@ import {
   type ResolvedConfig,
 } from "../daemon/config.ts";
 import type { Config } from "../daemon/settings.ts";
-import type { ErrorKind } from "../model/error.ts";
+import { type ErrorKind, errorMessage } from "../model/error.ts";
 import { parseServeArguments } from "./serve_arguments.ts";
 
 /** `virtxd [serve]`: runs the daemon until a signal ends it. Returns the exit code. */
@@ -40,10 +40,19 @@ export async function serve(args: readonly string[], version: string): Promise<E
         const { runDaemon } = await import("../daemon/run.ts");
         const { remoteSetup } = await import("../setup/remote_setup.ts");
         const { SERVER_FEATURES } = await import("../features/server.ts");
+        await upgradeOwnUnit();
         const failure = await runDaemon(config, version, SERVER_FEATURES, remoteSetup);
         return failure === undefined ? ExitCode.ok : exitCodeOf(failure);
       });
   }
+}
+
+/** The first start of a new version is the one step that every kind of upgrade takes. */
+async function upgradeOwnUnit(): Promise<void> {
+  const { testHooks } = await import("../daemon/test_hooks.ts");
+  if (testHooks(Deno.env).root !== undefined) return;
+  const { upgradeUnit } = await import("../setup/unit_upgrade.ts");
+  await upgradeUnit().catch((error) => complain(`virtxd: cannot upgrade its unit: ${errorMessage(error)}\n`));
 }
 
 /** Tells whether this host has the credentials that a start with this configuration needs. */

@@ -95,7 +95,7 @@ export function serveHelp(): string {
     section("Exit codes", [
       ["0", "stopped by a signal"],
       ["64", "wrong usage"],
-      ["69", "libvirt, /vms or an address to listen at is not available"],
+      ["69", "Serf, an address to listen at or, at the first start, libvirt is not available"],
       ["70", "an internal error in virtxd; the log has the details"],
       ["73", "the executable found no place to unpack itself"],
       ["77", "permission denied"],

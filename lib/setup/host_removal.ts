@@ -23,6 +23,7 @@ const OURS = [
   "notifications.json",
   "token-use.json",
   "storage.json",
+  "host-uuid",
   "seen-definitions.json",
   "seen-journal.json",
 ]

@@ -2,12 +2,12 @@
 import { IMAGES_ROOT, SHARED_ROOT } from "../model/paths.ts";
 import { Libc } from "../posix/libc.ts";
 import { type Mount, MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
-import { readIfAny } from "../posix/read_if_any.ts";
 import { unlessMissing } from "../posix/unless_missing.ts";
 import { UserFiles } from "../posix/user_files.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { SetupTools } from "./setup_tools.ts";
 import { trySetNoCow } from "../posix/no_cow.ts";
+import { isStorageRoot, readBootMounts } from "../storage/boot_mounts.ts";
 import { btrfsOfDisks } from "../storage/btrfs_flaws.ts";
 import { mountSubvolume } from "./btrfs_subvolume.ts";
 
@@ -26,8 +26,7 @@ export async function needsLocalStorage(): Promise<boolean> {
   if (!await isMissing && !await btrfsRootToLeave()) return false;
   using libc = Libc.open();
   if (mountsIn(libc.readKernelFile(MOUNTS_FILE)).some(({ path }) => path === SHARED_ROOT)) return true;
-  const isInFstab = /^[ \t]*[^#\s]\S*[ \t]+\/vms(\/ds)?\/?[ \t]/m.test(await readIfAny("/etc/fstab") ?? "");
-  return !isInFstab && await readIfAny("/etc/systemd/system/vms.mount") === undefined;
+  return !(await readBootMounts()).some(isStorageRoot);
 }
 
 export async function createLocalStorage(tools: SetupTools): Promise<void> {

@@ -13,6 +13,12 @@ const UNIT_PATHS = [UNIT_PATH, "/usr/local/lib/systemd/system/virtxd.service", P
 /** How units begin that virtxd made, and may make again. */
 export const UNIT_MARK = "# Written by virtxd init, which replaces this file.";
 
+/**
+ * virtxd starts after the attempt to mount /vms, however that ends, and stops before /vms is unmounted. A
+ * requirement would fail its start for good. systemd ignores these units on a host that lacks them.
+ */
+export const STORAGE_DEPENDENCY = "Wants=vms.mount\nAfter=vms.mount vms-ds.mount";
+
 const WITHOUT_SERF = " --serf-rpc none";
 
 /** The sandbox that all our units share. Keep its order: {@link isOutdatedUnit} compares the text. */
@@ -40,7 +46,7 @@ SystemCallErrorNumber=EPERM`;
  * as soon as it has ended: lvm would hold SIGTERM back, and go on writing without the lease of its pool.
  *
  * A start may take long, as the first one unpacks the runtime. It is repeated for ever, since what it fails
- * for, such as libvirt, may come back after hours. Memory dumps are left out, because they would have keys.
+ * for, such as Serf, may come back after hours. Memory dumps are left out, because they would have keys.
  * @param program the full path of the executable
  * @param o.isAlone whether the host is in no cluster. Then nothing may start Serf, which would have no key.
  * @param o.listen where such a host serves HTTPS
@@ -55,7 +61,7 @@ export function serviceUnit(
 Description=virtxd, a manager of virtual machines
 After=network-online.target${serf} libvirtd.service virtqemud.service
 Wants=network-online.target${serf}
-RequiresMountsFor=/vms
+${STORAGE_DEPENDENCY}
 
 [Service]
 Type=notify

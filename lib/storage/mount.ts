@@ -66,15 +66,27 @@ export type StorageVerdict =
  * @param found undefined if there is no such directory, or no directory for images in it
  * @param remembered the storage that this host used last
  * @param told the storages of the other hosts
+ * @param mountPoints where this host is set up to mount something
  */
 export function judgeStorage(
   root: string,
   found: FoundStorage | undefined,
   remembered: RememberedStorage | undefined,
   told: readonly ToldStorage[],
+  mountPoints: readonly string[] = [],
 ): StorageVerdict {
   if (found === undefined) {
-    return { health: "not_mounted", reason: `${root} has no directory ds: is the shared storage mounted?` };
+    const isNew = remembered === undefined && mountPoints.length === 0;
+    const hint = isNew ? ` On new storage, and on a host on its own: mkdir -p ${root}/ds` : "";
+    const reason = `${root} has no directory ds: is the shared storage mounted?${hint}`;
+    return { health: "not_mounted", reason };
+  }
+  const unmounted = mountPoints.find((path) =>
+    path === root && !found.mounted || path === `${root}/ds` && !found.imagesMounted
+  );
+  if (unmounted !== undefined) {
+    const reason = `${unmounted} is not mounted yet, although /etc/fstab or a unit of systemd has it`;
+    return { health: "not_mounted", reason };
   }
   if (found.flaw !== undefined) return { health: "unusable", reason: `${root}/${ID_FILE} ${found.flaw}` };
   if (remembered !== undefined && found.id !== remembered.id) {
@@ -135,6 +147,12 @@ export interface StorageMountOptions {
   readonly files: Pick<Files, "lstat" | "read" | "mountedFile" | "fileSystem" | "writeOnce">;
   /** Limits writing to the time while the guard is true, or forbids it; see RemoteFiles. */
   readonly restrictWrites: (to: WriteGuard | VirtxError) => void;
+  /** Called with why the storage is not at its place, and with undefined when it is; see RemoteFiles. */
+  readonly setAbsence?: (reason: VirtxError | undefined) => void;
+  /** Reads where this host is set up to mount the storage. Default: nowhere. */
+  readonly mountPoints?: () => Promise<readonly string[]>;
+  /** If set, the storage is only watched: every check ends with this refusal, and nothing is written. */
+  readonly standingRefusal?: VirtxError | undefined;
   readonly memory: StorageMemory;
   /** Why this host must not use the storage although it is mounted. Undefined if it may. */
   readonly objection: () => Promise<string | undefined>;
@@ -172,6 +190,8 @@ export class StorageMount implements Mounted, Disposable {
   /** The content of the file, unless it could not be written. */
   #remembered: RememberedStorage | undefined;
   #isKept = true;
+  /** Empty once a storage is accepted: the memory then says how it is mounted, whatever fstab has. */
+  #mountPoints: readonly string[] = [];
   /** Undefined unless the last look has accepted the storage. */
   #accepted: FoundMounts | undefined;
 
@@ -237,8 +257,12 @@ export class StorageMount implements Mounted, Disposable {
     try {
       // An administrator may have removed the file, so that another storage is accepted.
       if (this.#isKept && (this.#id === undefined || this.#refusal)) this.#expect(await memory.read());
+      this.#mountPoints = this.#id === undefined && await this.#o.mountPoints?.() || [];
       let found = await this.#find();
       let verdict = await this.#judge(found);
+      const isAbsent = "reason" in verdict && ["not_mounted", "other_storage"].includes(verdict.health);
+      if (!isAbsent) this.#o.setAbsence?.(undefined);
+      if (this.#o.standingRefusal && !("reason" in verdict)) return this.#watchOnly(this.#o.standingRefusal);
       if ("isNew" in verdict) {
         await files.writeOnce(this.#idFile, encodeStorageId({ id: crypto.randomUUID() }, clock()), ID_MODE);
         found = await this.#find(); // another host may have been faster
@@ -254,7 +278,9 @@ export class StorageMount implements Mounted, Disposable {
       }
       const hint = `if it was replaced on purpose, remove ${memory.path} on each host that had the other one`;
       const { health, reason, isOther } = verdict;
-      return this.#refuse({ health, reason: isOther ? `${reason} (${hint})` : reason });
+      const refusal = this.#refuse({ health, reason: isOther ? `${reason} (${hint})` : reason });
+      if (isAbsent) this.#o.setAbsence?.(refusal);
+      return refusal;
     } catch (error) {
       if (isDefect(error)) throw error;
       // A storage that hangs is reported elsewhere. It does not tell which storage it is.
@@ -267,7 +293,7 @@ export class StorageMount implements Mounted, Disposable {
   }
 
   async #judge(found: FoundStorage | undefined): Promise<StorageVerdict> {
-    const verdict = judgeStorage(this.#o.root, found, this.#remembered, []);
+    const verdict = judgeStorage(this.#o.root, found, this.#remembered, [], this.#mountPoints);
     if (!("isNew" in verdict)) return verdict;
     return judgeStorage(this.#o.root, found, this.#remembered, await this.#o.told());
   }
@@ -314,6 +340,14 @@ export class StorageMount implements Mounted, Disposable {
     if (!health.clear(CAUSE)) return;
     log.warn("the storage can be changed again", { storage: root, id });
     for (const listener of this.#listeners) listener();
+  }
+
+  #watchOnly(refusal: VirtxError): VirtxError {
+    this.#refusal = refusal;
+    this.#fault = undefined;
+    this.#o.restrictWrites(refusal);
+    this.#o.health.clear(CAUSE);
+    return refusal;
   }
 
   #refuse(fault: PoolFault): VirtxError {

@@ -3,7 +3,7 @@
 # systemctl for lab hosts, which have no systemd. It starts a service by the command line of its unit, with the rights that the
 # unit leaves it, and remembers which ones start at boot. Sockets are only remembered: libvirtd gets none from it, and opens those
 # for TCP and TLS itself.
-# It also mounts the bind mounts of mount units. virtxd-guests is only remembered, since these hosts never shut down.
+# It also mounts the bind mounts of mount units, and a path by its line in fstab. virtxd-guests is only remembered, since these hosts never shut down.
 # By the name systemd-run it starts a command beside the services.
 set -eu
 case $0 in
@@ -88,7 +88,7 @@ start_mounter() {
 
 # Takes start or stop.
 change_mount() {
-  find_unit
+  case $unit in /*) ;; *) find_unit ;; esac
   if [ -z "${LAB_MOUNTER-}" ] && start-stop-daemon --status --pidfile "$mounter.pid"; then
     reply=$mounter.$$
     mkfifo "$reply"
@@ -98,6 +98,7 @@ change_mount() {
     rm -f "$reply" "$reply.err"
     return "$status"
   fi
+  case $unit in /*) mountpoint -q "$unit" || mount "$unit"; return ;; esac
   where=$(setting Where)
   if mountpoint -q "$where"; then
     [ "$1" = start ] || umount "$where"
@@ -110,7 +111,7 @@ change_mount() {
 start() {
   if is_modular; then "$modular_units" start "$unit"; return; fi
   case $unit in
-    *.mount) change_mount start; return ;;
+    *.mount | /*) change_mount start; return ;;
     sanlock | wdmd) start_sanlock && return ;;
     *.socket) touch "/run/$unit" && return ;;
     virtxd-guests) find_unit && touch "/run/$unit" && return ;;

@@ -52,12 +52,15 @@ Deno.test("libvirt goes away, comes back, and is used by others", async (t) => {
   await using lab = await TestLab.up({ hosts: 1, certified: true });
   const host = lab.host();
 
-  await step("without libvirt virtxd does not start, says why and what to do, and exits 69", async () => {
+  await step("without libvirt virtxd says why it waits and what to do, and can be stopped", async () => {
     await host.exec(["kill", "-9", await libvirtdPid(host)]);
-    await using refused = await LabDaemon.launch(host, { args: ["--log-format", "text"] });
-    assert.equal((await refused.process.status).code, 69);
-    assert.match(refused.process.output, /libvirt-sock.*Connection refused|Failed to connect socket/);
-    assert.match(refused.process.output, /is libvirtd running/);
+    await using waiting = await LabDaemon.launch(host, { args: ["--log-format", "text"] });
+    await waiting.says("serving without libvirt");
+    assert.match(waiting.process.output, /libvirt-sock.*Connection refused|Failed to connect socket/);
+    assert.match(waiting.process.output, /is libvirtd running/);
+    await assert.rejects(waiting.json("GET", "/vms"), unavailable);
+    waiting.process.kill("SIGTERM");
+    assert.equal((await waiting.process.status).code, 0);
   });
   await lab.lab.boot(host);
   await using daemon = await LabDaemon.start(host);

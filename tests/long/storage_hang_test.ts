@@ -268,7 +268,7 @@ Deno.test("while storage hangs, VMs on it that are off can be defined anew, and 
   await promptly("a list of libvirt's", host.exec(["timeout", "20", "virsh", "list", "--all"]));
 });
 
-Deno.test("on storage that hangs virtxd ends in time, and does not start, but says why", async () => {
+Deno.test("on storage that hangs virtxd ends in time, and the next one says what it lacks", async () => {
   await using lab = await TestLab.up({ hosts: 1, certified: true });
   const host = lab.host();
   await using storage = await FuseStorage.mount(host);
@@ -289,9 +289,10 @@ Deno.test("on storage that hangs virtxd ends in time, and does not start, but sa
     await pending;
 
     await using other = await LabDaemon.launch(host, { args });
-    const { code } = await other.process.status;
-    assert.equal(code, 69, other.process.output);
-    assert.match(other.process.output, /cannot start.*storage .*\/vms.* has not answered for \d+ s/);
+    await until("the next virtxd to say what it lacks", async () => {
+      const said = await other.json("GET", "/readyz").then(String, String);
+      return /storage .*\/vms.* has not answered for \d+ s/.test(said) || undefined;
+    }, PATIENCE_MS);
   }
   await using again = await LabDaemon.start(host, { args });
   await settled([{ host, api: again }], PATIENCE_MS);

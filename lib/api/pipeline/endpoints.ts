@@ -23,6 +23,7 @@ import type { Rights } from "./rights.ts";
 import type { Routing } from "./routing.ts";
 import { hidingSecrets } from "./secrets_guard.ts";
 import { serveOperation } from "./serve_operation.ts";
+import { requireServedByStandIn } from "./stand_in.ts";
 import type { TokenGuard } from "./token_guard.ts";
 import { detached, type TrackedInput } from "./tracked_input.ts";
 import type { VmHosts } from "./vm_hosts.ts";
@@ -53,6 +54,7 @@ export class Endpoints {
   readonly #auditing: Auditing | undefined;
   readonly #storage: Responsive;
   readonly #riskOf: RiskOf | undefined;
+  readonly #standInReason: string | undefined;
 
   constructor(
     o: {
@@ -66,6 +68,7 @@ export class Endpoints {
       readonly storage?: Responsive | undefined;
       readonly riskOf?: RiskOf | undefined;
       readonly effectsOf?: EffectsOfEdit | undefined;
+      readonly standInReason?: string | undefined;
     },
   ) {
     this.effectsOf = o.effectsOf;
@@ -78,6 +81,7 @@ export class Endpoints {
     this.#auditing = o.auditing;
     this.#storage = o.storage ?? ALWAYS_RESPONSIVE;
     this.#riskOf = o.riskOf;
+    this.#standInReason = o.standInReason;
     this.#app.notFound((c) => this.#paths.answer(c.req.raw));
     this.#app.onError((error, c) => {
       c.env.failure = error;
@@ -133,7 +137,7 @@ export class Endpoints {
 
   /**
    * Checks who sent the request, before anything else of it is read. All requests for operations pass here.
-   * @throws VirtxError unauthenticated, denied
+   * @throws VirtxError unauthenticated, denied, starting
    */
   #admit<Query extends z.ZodObject, Body extends z.ZodType>(
     operation: Operation<Query, Body>,
@@ -147,6 +151,7 @@ export class Endpoints {
     if (isRead || operation.readsOnly) exchange.readsOnly = true;
     if (operation.streams) exchange.streams = true;
     authorize(operation, exchange);
+    if (this.#standInReason) requireServedByStandIn(operation.id, exchange.request, this.#standInReason);
   }
 
   /** Wraps a handler so that users see and change only what their tokens are for, within its limits. */

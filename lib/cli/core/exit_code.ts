@@ -14,7 +14,7 @@ export const ExitCode = {
   conflict: 5,
   /** EX_USAGE: the command line or a definition is wrong. */
   usage: 64,
-  /** EX_UNAVAILABLE: libvirt, /vms, an address to listen at, or a server is not available. */
+  /** EX_UNAVAILABLE: libvirt, Serf, an address to listen at, or a server is not available. */
   unavailable: 69,
   /** EX_SOFTWARE: a defect of virtxd. */
   internal: 70,

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
-import { logFailure } from "../../diagnostics/defect.ts";
+import { logFailure, unlessDefect } from "../../diagnostics/defect.ts";
 import type { Logger } from "../../diagnostics/log.ts";
 import { ifReadable } from "../../domain_xml/xml/if_readable.ts";
 import { iscsiDisks } from "../../domain_xml/devices/iscsi.ts";
@@ -40,7 +40,7 @@ export interface AutostartOptions {
   /** A local file that exists from the first start of virtxd after a boot until the VMs are started. */
   readonly due: string;
   readonly monitor: Pick<HostMonitor, "uuid" | "domain" | "domains">;
-  readonly hypervisor: Pick<Hypervisor, "state" | "kept">;
+  readonly hypervisor: Pick<Hypervisor, "state" | "kept" | "autostartDomains">;
   readonly storage: Pick<Storage, "refusal"> & { readonly leases: Pick<Leases, "areUsed" | "member"> };
   readonly vmRecords: Pick<VmRecords, "read">;
   /** Whether high availability decides where and when a VM runs. */
@@ -65,9 +65,9 @@ interface Turn {
 
 /**
  * Starts VMs once per boot of the host: those whose {@link StartRule} says so, and those that libvirt cannot
- * start. libvirt's autostart and libvirt-guests run before virtxd has joined the lockspace, and before it has
- * given libvirt the secrets of iSCSI disks. It also restarts guests that lost their lease. Nothing runs while
- * no VM waits.
+ * start. libvirt's autostart and libvirt-guests run before a late storage is mounted, before virtxd has
+ * joined the lockspace, and before it has given libvirt the secrets of iSCSI disks. It also restarts guests
+ * that lost their lease. Nothing runs while no VM waits.
  */
 export class Autostart implements Disposable {
   readonly #o: AutostartOptions;
@@ -113,13 +113,19 @@ export class Autostart implements Disposable {
   }
 
   async #begin(): Promise<void> {
-    const { due, monitor } = this.#o;
+    const { due, monitor, hypervisor, log } = this.#o;
     if (await unlessMissing(Deno.stat(due)) === undefined) return;
+    const ofLibvirt = new Set(
+      await hypervisor.autostartDomains().catch(
+        unlessDefect(log, "cannot list the domains with autostart"),
+      ) ?? [],
+    );
     const off = [...monitor.domains()].filter(({ runstate }) => runstate === Runstate.poweroff);
     for (const { uuid, xml = "", summary } of off) {
       const rule = startRuleOf(summary.custom);
       const needsVirtxd = isGuarded(xml) || ifReadable(() => iscsiDisks(xml))?.some(({ isOwn }) => isOwn);
-      if (needsVirtxd || rule.autostart) this.#waiting.set(uuid, { rule, attempts: 0, notBefore: 0 });
+      if (!needsVirtxd && !rule.autostart && !ofLibvirt.has(uuid)) continue;
+      this.#waiting.set(uuid, { rule, attempts: 0, notBefore: 0 });
     }
     this.#isDue = true;
     if (this.#waiting.size > 0) this.#job.runIn(LOOK_MS);

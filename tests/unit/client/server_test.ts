@@ -39,6 +39,18 @@ Deno.test("the servers are tried in turn, and the one that answered is kept to",
   assert.deepEqual([asked, server.endpoint], [2, second.url]);
 });
 
+Deno.test("a server that is still starting is passed over, unless no other answers", async () => {
+  const problem = { type: "urn:virtx:problem:unavailable", code: "starting", detail: "waiting", status: 503 };
+  await using starting = serve(() => Response.json(problem, { status: 503 }));
+  await using second = serve(() => Response.json([]));
+  using server = new Server({ endpoints: [starting.url, second.url], signal: forever, headers: {} });
+  assert.equal((await failure(server.request("POST", "/vms", null))).code, "starting");
+  await server.request("GET", "/vms");
+  assert.equal(server.endpoint, second.url);
+  using alone = new Server({ endpoints: [starting.url, nobody()], signal: forever, headers: {} });
+  assert.equal((await failure(alone.request("GET", "/vms"))).code, "starting");
+});
+
 Deno.test("a request tries every server, also if another request has failed over meanwhile", async () => {
   await using second = serve(() => Response.json([]));
   using dying = Deno.listen({ hostname: "127.0.0.1", port: 0 });

@@ -7,6 +7,8 @@ import { DaemonProcess, daemonStorage } from "../../support/daemon_process.ts";
 import { Notified } from "../../support/notified.ts";
 import { TempDir } from "../../support/temp_dir.ts";
 
+const WITHOUT_LIBVIRT = ["--libvirt-uri", "qemu+unix:///system?socket=/nonexistent/libvirt-sock"];
+
 /** A connection with a request whose body never ends. The daemon has begun to read it. */
 async function openRequest(address: string): Promise<Deno.Conn> {
   const { hostname, port } = new URL(address);
@@ -69,10 +71,10 @@ Deno.test("the log is JSON, line by line, also on a host whose name does not res
 });
 
 Deno.test("systemd's journal gets the priority of each line, and other readers do not", async () => {
-  await using root = await TempDir.create(); // it lacks what virtxd needs
+  await using root = await TempDir.create();
   for (const [stream, priorities] of [["$(stat -Lc %d:%i /proc/self/fd/2)", [6, 3]], ["8:99", []]] as const) {
     const under = ["sh", "-c", `export JOURNAL_STREAM="${stream}"; exec "$@"`, "sh"];
-    await using daemon = DaemonProcess.spawn(root, [], under);
+    await using daemon = DaemonProcess.spawn(root, WITHOUT_LIBVIRT, under);
     assert.equal(await daemon.ended(), 69);
     const told = [await daemon.line("starting"), await daemon.line("cannot start")];
     assert.deepEqual(told.flatMap(({ priority }) => priority ?? []), priorities);
@@ -158,12 +160,9 @@ Deno.test("SIGUSR1 does not open the runtime's debugger", async () => {
   assert.deepEqual(own.filter((line) => line.includes(":9229 ")), []);
 });
 
-Deno.test("when libvirt cannot be reached it says why and what to do, and exits with 69", async () => {
+Deno.test("a host that has never reached libvirt says why and what to do, and exits with 69", async () => {
   await using root = await daemonStorage();
-  await using daemon = DaemonProcess.spawn(root, [
-    "--libvirt-uri",
-    "qemu+unix:///system?socket=/nonexistent/libvirt-sock",
-  ]);
+  await using daemon = DaemonProcess.spawn(root, WITHOUT_LIBVIRT);
   assert.equal(await daemon.ended(), 69);
   const { reason, hint, level } = await daemon.line("cannot start");
   assert.equal(level, "error");
@@ -171,13 +170,33 @@ Deno.test("when libvirt cannot be reached it says why and what to do, and exits 
   assert.match(String(hint), /systemctl start libvirtd.*--libvirt-uri/);
 });
 
-Deno.test("without the shared storage it says what to do, and exits with 69", async () => {
+Deno.test("without the shared storage it says what to do, and gets ready when that is there", async () => {
   await using root = await TempDir.create();
   await using daemon = DaemonProcess.spawn(root);
-  assert.equal(await daemon.ended(), 69);
-  const { reason, hint } = await daemon.line("cannot start");
-  assert.ok(String(reason).includes(root.path), String(reason));
-  assert.match(String(hint), /mount/);
+  const address = await daemon.ready();
+  const readiness = async () => await (await fetch(`${address}/readyz`)).text();
+  assert.ok((await readiness()).includes(`mkdir -p ${root.path}/ds`));
+  await assert.rejects(Deno.lstat(root.at(".virtxd")), Deno.errors.NotFound);
+  await Deno.mkdir(root.at("ds"));
+  await until("virtxd to be ready", async () => /"ready":true/.test(await readiness()) || undefined, 60_000);
+});
+
+Deno.test("a host without credentials waits for libvirt under the UUID of its last start", async () => {
+  await using root = await daemonStorage();
+  const uuid = crypto.randomUUID();
+  await Deno.writeTextFile(root.at("host-uuid"), `${uuid}\n`);
+  await using daemon = DaemonProcess.spawn(root, WITHOUT_LIBVIRT);
+  const { addresses } = await daemon.line("serving without libvirt");
+  const { items } = await (await fetch(`${addresses}/problems`)).json();
+  assert.deepEqual([items.length, items[0].id], [1, `libvirt_unavailable:host:${uuid}`]);
+  const vms = await fetch(`${addresses}/vms`);
+  assert.deepEqual([vms.status, (await vms.json()).code], [503, "starting"]);
+  await assert.rejects(Deno.lstat(root.at(".virtxd")), Deno.errors.NotFound);
+
+  await using second = DaemonProcess.spawn(root, WITHOUT_LIBVIRT);
+  assert.equal(await second.ended(), 69);
+  daemon.kill("SIGTERM");
+  assert.equal(await daemon.ended(), 0);
 });
 
 Deno.test("a second daemon on the same host is refused with 69, and the first goes on", async () => {

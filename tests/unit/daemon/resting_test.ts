@@ -37,6 +37,7 @@ Deno.test("a single host rests only while nothing can happen, and wakes at once"
     operations: 0,
     connections: 0,
     hangs: false,
+    refusal: undefined as Error | undefined,
     connected: true,
   };
   const state = { ...idle };
@@ -45,7 +46,7 @@ Deno.test("a single host rests only while nothing can happen, and wakes at once"
   const monitor = { revision: 0, domains: () => [state], onEvent: listen };
   const operations = { list: () => Array(state.operations), watch: listen };
   const files = { refusal() {}, hasWaitedFor: () => state.hangs };
-  restWhileIdle(held, { monitor, operations, files, hypervisor: state } as never, {
+  restWhileIdle(held, { monitor, operations, files, mount: state, hypervisor: state } as never, {
     hasConnections: () => state.connections > 0,
   });
   const runs = { usual: 0, paced: 0 };
@@ -75,6 +76,7 @@ Deno.test("a single host rests only while nothing can happen, and wakes at once"
     { operations: 1 },
     { connections: 1 },
     { hangs: true },
+    { refusal: new Error("it is not mounted") },
     { connected: false },
   ];
   for (const cause of causes) {

@@ -13,7 +13,7 @@ Deno.test("whichever step of the start fails, the steps before it are undone, so
   }).output();
   const expected = [
     /^Cannot connect to libvirt/,
-    /^the shared storage has no directory/,
+    /^started, stopped: true$/, // without the storage
     /^given up$/,
     /^Cannot connect to the Serf agent/,
     /^Cannot listen on .*: another program uses the address$/,

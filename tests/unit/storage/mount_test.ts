@@ -181,6 +181,22 @@ Deno.test("a mounted file system is the known storage, a new one, or one that mu
   assert.match(judged({ id: B, mounted: true, formatFlaw: "says format 2" }, true), /is not the storage/);
 });
 
+Deno.test("judgeStorage takes no directory for the storage where a mount is outstanding", () => {
+  const bare = { id: undefined, mounted: false, imagesMounted: false, readOnly: false };
+  const healthOf = (verdict: object): unknown => "health" in verdict ? verdict.health : "accepted";
+  const local = { id: A, mounted: false, imagesMounted: false };
+  assert.deepEqual(
+    [
+      judgeStorage("/vms", bare, undefined, [], ["/vms"]),
+      judgeStorage("/vms", { ...bare, mounted: true }, undefined, [], ["/vms", "/vms/ds"]),
+      judgeStorage("/vms", { ...bare, id: A }, local, [], ["/vms"]), // it was copied to a NAS
+      judgeStorage("/vms", { ...bare, mounted: true }, undefined, [], ["/vms"]),
+      judgeStorage("/vms", bare, undefined, [], []),
+    ].map(healthOf),
+    ["not_mounted", "not_mounted", "not_mounted", "accepted", "accepted"],
+  );
+});
+
 Deno.test("new storage gets an id once, whoever comes first, and the host remembers it", async () => {
   await using host = await Host.create();
   await using other = await Host.create();

@@ -12,6 +12,7 @@ import {
   parseNfsExport,
 } from "../../../model/storage/nfs_export.ts";
 import { installCommand } from "../../../posix/distribution.ts";
+import { FSTAB, fstabEntries } from "../../../posix/fstab.ts";
 import { isNfs, type Mount, MOUNTS_FILE, mountsParser } from "../../../posix/mounts.ts";
 import { readIfAny } from "../../../posix/read_if_any.ts";
 import { onStorage } from "../../../posix/storage_error.ts";
@@ -171,10 +172,7 @@ function exportOf(source: string): NfsExport {
 }
 
 async function isInFstab(path: string): Promise<boolean> {
-  return (await readIfAny("/etc/fstab") ?? "").split("\n").some((line) => {
-    const [device = "", target = ""] = line.trim().split(/\s+/);
-    return !device.startsWith("#") && target.replace(/\/+$/, "") === path;
-  });
+  return fstabEntries(await readIfAny(FSTAB) ?? "").some((entry) => entry.path === path);
 }
 
 function refuse(why: string): never {

@@ -7,7 +7,7 @@ import type { Notifier } from "./notifier.ts";
 import { once } from "../../../std/once.ts";
 import { regularly } from "../../../std/regularly.ts";
 import { parse } from "../../../wire/check.ts";
-import { type Ledger, LEDGER_PATH, LedgerSchema } from "../schema/targets.ts";
+import { type Ledger, LEDGER_PATH, LedgerSchema, type NotifyTarget } from "../schema/targets.ts";
 import { VirtxError } from "../../../model/error.ts";
 import { Expiry } from "./expiry.ts";
 import { Mutes } from "./mutes.ts";
@@ -35,6 +35,8 @@ export function openNotifications(
   const { merged, hosts, ask } = core.problems;
   const objects = core.kinds.of(NOTIFY_TARGETS);
   const stop = new AbortController();
+  // It sees few of this host's problems and none of the others', so it cannot know that one is over.
+  const isStandIn = context.standInReason !== undefined;
   const senders = () =>
     hosts().filter(({ down, digest }) => !down && digest !== undefined)
       .sort((a, b) => a.uuid < b.uuid ? -1 : 1).slice(0, SENDERS);
@@ -64,9 +66,12 @@ export function openNotifications(
     const file = directories.stateFile(self, "notifications.json");
     return new Notifier({
       self,
-      targets: () => objects.cached.values(),
+      targets: () => isStandIn ? problemTargets(objects.cached.values()) : objects.cached.values(),
       senders: () => senders().map(({ uuid }) => uuid),
-      snapshot: () => merged.update(STEP_MS / 2).then(() => merged.snapshot()),
+      async snapshot() {
+        await merged.update(STEP_MS / 2);
+        return { ...merged.snapshot(), ...isStandIn && { isOver: () => false } };
+      },
       ledgerOf: async (host, id) =>
         parse(LedgerSchema, await ask(host, `${LEDGER_PATH}/${id}`), "its answer"),
       send: async (target, batch) => await (await targets()).send(target, batch),
@@ -85,7 +90,7 @@ export function openNotifications(
   on("recovered", () => isRecovered = true);
   const steps = regularly(timeScale.period(STEP_MS), async () => {
     // A starting or removed host has a wrong picture of the others.
-    if (!isRecovered || !ifUsed() || !cluster.caughtUp) return;
+    if (!(isRecovered || isStandIn) || !ifUsed() || !cluster.caughtUp) return;
     if (credentials?.isRevoked(credentials.current)) return;
     await (await notifier)?.step();
   }, (error) => logPeriodicFailure(log, "cannot send notifications", error));
@@ -120,4 +125,9 @@ export function openNotifications(
     expiry.saveUses().catch((error) => logPeriodicFailure(log, "cannot record the use of tokens", error))
   );
   return { mutes, targets, senders, ledger: async (id) => (await ifUsed())?.ledger(id) ?? [] };
+}
+
+/** The targets without heartbeats and summaries, which would say that all is well. */
+function problemTargets(targets: Iterable<NotifyTarget>): readonly NotifyTarget[] {
+  return [...targets].filter(({ heartbeat }) => !heartbeat).map((target) => ({ ...target, summary: false }));
 }

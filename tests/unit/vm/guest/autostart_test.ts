@@ -76,6 +76,7 @@ async function startTimes(cases: readonly Case[]): Promise<readonly (readonly nu
     hypervisor: {
       state: (vm: string) => ({ state: DomainState.shutoff, reason: of(vm).reason ?? ShutoffReason.failed }),
       kept: of,
+      autostartDomains: () => Promise.resolve([...vms.keys()].filter((vm) => of(vm).autostart)),
     },
     storage: { leases, refusal: () => undefined },
     vmRecords: { read: (vm: string) => ({ value: { host: of(vm).host ?? HERE } }) },
@@ -99,8 +100,12 @@ async function startTimes(cases: readonly Case[]): Promise<readonly (readonly nu
 }
 
 Deno.test("after a boot, the VMs start that libvirt was to start and could not", async () => {
-  const wanted: readonly Case[] = [{}, { reason: ShutoffReason.unknown, autostart: true }];
-  assert.deepEqual(await starts(wanted), [1, 1]);
+  const wanted: readonly Case[] = [
+    {},
+    { reason: ShutoffReason.unknown, autostart: true },
+    { hasLeases: false, autostart: true },
+  ];
+  assert.deepEqual(await starts(wanted), [1, 1, 1]);
   const others: readonly Case[] = [
     { reason: ShutoffReason.unknown },
     { reason: ShutoffReason.destroyed, autostart: true },
