@@ -23,7 +23,6 @@ import { supports } from "../../model/storage/disk_ref.ts";
 import { allWarnings, type MessageLike, msg, safe } from "../../model/message.ts";
 import { hasConnectedAgent } from "../../domain_xml/devices/standard_devices.ts";
 import { isDefect } from "../../diagnostics/defect.ts";
-import { VirtxError } from "../../model/error.ts";
 import { unlessDisowned } from "../queue/disowning.ts";
 import type { RunningWork } from "../queue/queue.ts";
 
