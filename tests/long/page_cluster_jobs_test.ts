@@ -185,6 +185,8 @@ Deno.test("an administrator does the cluster-wide jobs in the web UI", async (t)
         hosts: [cluster.uuid(1)],
         limits: { vms: 3, memory: 2_048 },
         networks: [],
+        firewalls: [],
+        private: true,
       };
       assert.deepEqual(await scope(), expected);
 
