@@ -124,7 +124,7 @@ Deno.test("a VM at the remote is not taken for deleted", async (t) => {
     checkScene("vm release", await a.must("virtx vm release web --yes -o json"));
     await sites.refuses(1, "virtx backup restore web", /delete its replica/);
     await b.must("virtx replica delete web --yes");
-    await a.must("virtx backup restore web && virtx vm start web && virtx vm kill web --yes");
+    await a.must("virtx backup restore web --yes && virtx vm start web && virtx vm kill web --yes");
   });
 
   await step("the promotion of a lost site skips deleted VMs, and starts those that ran", async () => {
