@@ -1,7 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import assert from "node:assert/strict";
 import { errorMessage } from "../../../lib/model/error.ts";
-import type { LeaseTiming } from "../../../lib/model/lease.ts";
+import { deadAfterS, type LeaseTiming } from "../../../lib/model/lease.ts";
+import { monotonicS } from "../../../lib/posix/monotonic.ts";
+import { delay } from "../../../lib/std/delay.ts";
 import { freeze } from "../../../scripts/lab/faults/processes.ts";
 import type { LabHost } from "../../../scripts/lab/host.ts";
 import { labHasFixedFireTimeout, withFireTimeout } from "../../../scripts/lab/sanlock.ts";
@@ -174,6 +176,14 @@ export class HaLab implements AsyncDisposable {
         60_000,
       );
       if (!tolerated) assert.equal(await written.secondWriter(), undefined, "two guests wrote at a time");
+    }
+  }
+
+  /** Waits until no host is quiet because of its last join. */
+  async pastQuietTimes(): Promise<void> {
+    for (const n of this.cluster.numbers) {
+      const { atS } = JSON.parse(await this.host(n).exec(["cat", "/run/virtxd/hold-join.json"]));
+      await delay(1_000 * Math.max(0, atS + deadAfterS(this.timing) - monotonicS()));
     }
   }
 

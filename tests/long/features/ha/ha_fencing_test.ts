@@ -49,6 +49,8 @@ Deno.test("a fence device shortens the wait", async (t) => {
   for (const n of cluster.numbers) {
     await setBmc(await CliHost.set(cluster), `virt${n}`, bmcOf(n), "--power-on");
   }
+  // A host that has just booted cuts no power.
+  await ha.pastQuietTimes();
   await restartCase("hung, fenced by Redfish and switched on again", async (n, faults) => {
     faults.use(await ha.freezeHost(n));
     await until(
@@ -63,5 +65,6 @@ Deno.test("a fence device shortens the wait", async (t) => {
     const ipmi = held.use(await IpmiBmc.start(bmcOf(n)));
     await (await CliHost.set(cluster)).must(fenceSetLine(`virt${n}`, ipmi.address));
   }
+  await ha.pastQuietTimes();
   await restartCase("hung, fenced by IPMI", async (n, faults) => faults.use(await ha.freezeHost(n)));
 });
