@@ -222,11 +222,12 @@ Deno.test("however many file systems inside the storage hang, the storage and th
   };
   const used = Promise.all([use(dir.at("file")), use(dir.at("healthy/file"))]);
   const isUsed = await settlesWithin(60_000, used);
-  // The open calls return, and the others find no FIFO.
-  for (const fifo of fifos) {
-    using _writer = await Deno.open(fifo, { read: true, write: true });
-    await Deno.remove(fifo);
-  }
+  // Later calls find no FIFO. One that has just found it can miss a writer, so that is repeated.
+  for (const fifo of fifos) await Deno.rename(fifo, `${fifo}.old`);
+  await until("the open calls to return", async () => {
+    for (const fifo of fifos) (await Deno.open(`${fifo}.old`, { read: true, write: true })).close();
+    return await settlesWithin(100, ended) || undefined;
+  }, 60_000);
   assert.ok(isUsed, "calls wait for file systems that they are not about");
   await Promise.all([used, ended]);
 });
