@@ -6,7 +6,7 @@ import { HaLoop } from "../../../lib/features/ha/server/loop.ts";
 import { HostState, Runstate } from "../../../lib/model/enums.ts";
 import { DEFAULT_OWNER_POLICY, type HaVmState } from "../../../lib/model/cluster/ha.ts";
 import { firstRecord } from "../../../lib/model/cluster/ha_record.ts";
-import type { LeaseHost } from "../../../lib/model/lease.ts";
+import { LEASE_FIELD, type LeaseHost } from "../../../lib/model/lease.ts";
 import { ClusterObjects } from "../../../lib/registry/cluster_objects.ts";
 import { HaRecords, type StoredHaRecord } from "../../../lib/registry/ha_records.ts";
 import { HOST_SETTINGS } from "../../../lib/registry/host_settings.ts";
@@ -109,7 +109,9 @@ export class HaHost implements AsyncDisposable {
 
   /** Creates a VM with high availability, and starts it. */
   async protectedVm(name = "web"): Promise<string> {
-    const vmdef = { ...SMALL_VMDEF, name, osdisk: diskAt(`/vms/ds/${name}.qcow2`, { size: 8 }) };
+    // It starts before it has its record.
+    const custom = [{ name: LEASE_FIELD, value: "yes" }];
+    const vmdef = { ...SMALL_VMDEF, name, custom, osdisk: diskAt(`/vms/ds/${name}.qcow2`, { size: 8 }) };
     const vm = await this.host.vms.create({ vmdef, host: "" });
     await this.host.vms.boot(vm, { cloud_init: [] });
     const first = firstRecord({ host: this.self, hostGeneration: 1 }, "running", POLICY);
