@@ -68,7 +68,8 @@ export function startWatchers(
     timers,
     log,
   };
-  const doubleDefinitions = new DoubleDefinitions(comparing);
+  const formerHosts = (vm: string) => parts.haRecords.known.get(vm)?.value?.formerHosts ?? [];
+  const doubleDefinitions = new DoubleDefinitions({ ...comparing, formerHosts });
   const doubleFiles = new DoubleFiles(comparing);
   const undefinedVms = held.use(new UndefinedVms({ ...comparing, clock }));
   const missingDisks = new MissingDisks({ ...comparing, storage });

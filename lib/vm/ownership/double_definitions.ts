@@ -14,6 +14,8 @@ const GRACE_MS = 30_000;
 export interface DoubleDefinitionsOptions {
   readonly inventory: Pick<Inventory, "contested">;
   readonly monitor: Pick<HostMonitor, "uuid">;
+  /** The hosts from which HA has taken a VM. Each removes its definition once it is in the lockspace. */
+  readonly formerHosts: (vm: string) => readonly string[];
   readonly health: Health;
   readonly hostName: (uuid: string) => string;
   readonly timers: Pick<Timers, "now">;
@@ -35,12 +37,13 @@ export class DoubleDefinitions {
 
   /** Checks once, and reports or clears problems. */
   look(): void {
-    const { inventory, monitor, health, hostName, timers, log } = this.#o;
+    const { inventory, monitor, formerHosts, health, hostName, timers, log } = this.#o;
     const present = new Set<string>();
     for (const claims of inventory.contested()) {
       const [first] = claims;
-      const settled = claims.filter(({ cstate, runstate }) =>
-        cstate === HostState.active && !PASSING.includes(runstate)
+      const settled = claims.filter(({ uuid, host, cstate, runstate }) =>
+        cstate === HostState.active && !PASSING.includes(runstate) &&
+        !(runstate === Runstate.poweroff && formerHosts(uuid).includes(host))
       );
       if (!first || settled.length < 2 || settled.every(({ host }) => host !== monitor.uuid)) continue;
       const { uuid, name } = first;

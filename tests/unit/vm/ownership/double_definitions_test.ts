@@ -10,13 +10,14 @@ import { numberedUuid, vmInfo } from "../../../support/vm_info.ts";
 const HERE = numberedUuid(1), THERE = numberedUuid(2), VM = numberedUuid(7);
 
 /** An inventory, and what is reported of it by this host at a time in ms. */
-function world() {
+function world(formerHosts: readonly string[] = []) {
   let now = 0;
   const inventory = new Inventory();
   const health = new Health(() => now);
   const doubles = new DoubleDefinitions({
     inventory,
     monitor: { uuid: HERE },
+    formerHosts: () => formerHosts,
     health,
     hostName: (uuid) => uuid === HERE ? "virt1" : "virt2",
     timers: { now: () => now },
@@ -60,4 +61,13 @@ Deno.test("neither a migration, nor a host that is away, nor another two hosts' 
   w.inventory.clearStale(THERE);
   w.claim(numberedUuid(3), Runstate.poweroff);
   assert.deepEqual([...w.told(150_000), ...w.told(240_000)], []);
+});
+
+Deno.test("the definition that a host keeps after a failover is only reported if its guest runs", () => {
+  const w = world([HERE]);
+  w.claim(HERE, Runstate.poweroff);
+  w.claim(THERE, Runstate.running);
+  assert.deepEqual([w.told(0), w.told(60_000)], [[], []]);
+  w.claim(HERE, Runstate.running);
+  assert.deepEqual([w.told(61_000).length, w.told(100_000).length], [0, 1]);
 });
