@@ -14,6 +14,7 @@ import { isRoot, ownAddresses } from "../posix/this_machine.ts";
 import { unbracketed } from "../std/address.ts";
 import { awaitedLater } from "../std/background.ts";
 import { parseIfJson } from "../std/json.ts";
+import { delay } from "../std/delay.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import { isCertifiable } from "../wire/joining.ts";
 import { planSettings } from "./daemon_settings.ts";
@@ -49,6 +50,8 @@ export const VIRTXD_PORTS = [
 ] as const;
 const CLUSTER_PORTS: readonly Port[] = [{ port: 7946, program: "Serf", at: SERF_RPC }, ...VIRTXD_PORTS];
 
+/** How long the owner of a port may take to show itself. */
+const OWNER_MS = 3_000;
 /** How long the shared storage may take. */
 const STORAGE_MS = 10_000;
 /** A newly installed libvirt probes every QEMU before its first answer. */
@@ -287,15 +290,24 @@ export async function examinePorts(
   ports: readonly Port[],
 ): Promise<void> {
   for (const { port, program, at } of ports) {
+    if (await isFreeOrOwn(address, port, at)) continue;
+    problems.add({
+      what: `Another program uses port ${port} of ${address}, which is for ${program}`,
+      todo: `find it with ss -ltnp 'sport = ${port}'`,
+    });
+  }
+}
+
+/** A program that is starting or stopping has its port for a moment without answering at `at`. */
+async function isFreeOrOwn(hostname: string, port: number, at: Port["at"]): Promise<boolean> {
+  for (const end = performance.now() + OWNER_MS;; await delay(100)) {
     try {
-      Deno.listen({ hostname: address, port }).close();
+      Deno.listen({ hostname, port }).close();
+      return true;
     } catch (error) {
       if (!(error instanceof Deno.errors.AddrInUse)) throw error;
-      if (await isListening(at)) continue; // it is its own
-      problems.add({
-        what: `Another program uses port ${port} of ${address}, which is for ${program}`,
-        todo: `find it with ss -ltnp 'sport = ${port}'`,
-      });
+      if (await isListening(at)) return true;
+      if (performance.now() > end) return false;
     }
   }
 }
