@@ -67,7 +67,7 @@ Deno.test("a pool that takes no writes keeps no VM waiting, and is a problem", a
       assert.match((await desk.sh("virtx storage list")).stdout, /cold +does not answer/);
     });
     await t.step("a guest restarts while its clone hangs", async () => {
-      assert.match(await desk.must("virtx snapshot list cloned"), /clone-/);
+      assert.match(await desk.must("ls /vms/ds"), /^cloned\.layer-/m);
       await promptly("virtx vm restart cloned --force");
     });
     await desk.must("virtx backup job set slow --disable");
