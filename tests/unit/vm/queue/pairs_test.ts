@@ -174,6 +174,8 @@ Deno.test("each use case meets each running work as the table says", async (t) =
 
   async function holdFirst(first: Activity | WorkKind, origin: Work["origin"]) {
     if (!(await snapshots.list(vm)).items.some(({ name }) => name === "a")) {
+      // An interrupted merge leaves its layer, which counts towards the most that a VM may have.
+      await retryWhenFree(() => snapshots.tidy(vm));
       await snapshots.take(vm, snapshot("a"));
     }
     if (first === "reader") {
