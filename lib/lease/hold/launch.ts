@@ -35,7 +35,7 @@ export async function launchHoldService(directory: string): Promise<void> {
       `--unit=${HOLD_SERVICE}`,
       ...PROPERTIES.map((one) => `--property=${one}`),
     ]
-    : ["sh", "-c", 'exec setsid --fork "$@" </dev/null >>"$0" 2>&1', `${directory}/hold.log`];
+    : ["sh", "-c", 'exec setsid -f "$@" </dev/null >>"$0" 2>&1', `${directory}/hold.log`];
   const argv = ["timeout", "30", ...launcher, await programPath(), "--hold-guests", directory];
   if (await runInForeground({ argv, env: { PATH: "/usr/sbin:/usr/bin:/sbin:/bin" } }) === 0) return;
   throw new VirtxError("unavailable", `${HOLD_SERVICE} cannot be started`);

@@ -177,6 +177,7 @@ Deno.test("the check of a switchover refuses a VM with a managed save image", as
       nameOf: () => "web",
     },
     replications: { of: () => Promise.resolve(status("web").record) },
+    work: { requireFree() {} },
     hypervisor: { kept: () => Promise.resolve({ managedSave: true }) },
   } as unknown as Site;
   await assert.rejects(new Handovers(site, {} as Remotes, senders).check("web", {}), /managed save image/);
