@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../model/error.ts";
 import { runInForeground } from "../posix/foreground.ts";
-import { unlessMissing } from "../posix/unless_missing.ts";
+import { hasSystemd } from "../posix/has_systemd.ts";
 
 /** Starts services by systemctl(1), and returns them to what they were if the whole does not succeed. */
 export class Systemd {
@@ -10,10 +10,9 @@ export class Systemd {
 
   private constructor() {}
 
-  /** Undefined if this host was not booted by systemd (sd_booted(3)), as a container. */
+  /** Undefined if this host was not booted by systemd. */
   static async find(): Promise<Systemd | undefined> {
-    const found = await unlessMissing(Deno.stat("/run/systemd/system"));
-    return found?.isDirectory ? new Systemd() : undefined;
+    return await hasSystemd() ? new Systemd() : undefined;
   }
 
   /**

@@ -3,10 +3,10 @@
 import { isDefect, logFailure } from "../diagnostics/defect.ts";
 import type { Logger } from "../diagnostics/log.ts";
 import { errorMessage, VirtxError } from "../model/error.ts";
+import { hasSystemd } from "../posix/has_systemd.ts";
 import { Libc } from "../posix/libc.ts";
 import { MOUNTS_FILE, mountsIn } from "../posix/mounts.ts";
 import { runTool, type Tool } from "../posix/run_tool.ts";
-import { unlessMissing } from "../posix/unless_missing.ts";
 import { Job } from "../std/regularly.ts";
 import { settlesWithin } from "../std/timeout.ts";
 import type { Timers } from "../std/timers.ts";
@@ -131,10 +131,9 @@ const HOST_MOUNTS: MountSystem = {
   },
 
   async mount({ path, unit }) {
-    const hasSystemd = await unlessMissing(Deno.stat("/run/systemd/system")) !== undefined;
     // systemctl takes a path for the unit that mounts it.
     const { code, stderr } =
-      await (hasSystemd ? runTool(SYSTEMCTL, ["start", unit ?? path]) : runTool(MOUNT, [path]));
+      await (await hasSystemd() ? runTool(SYSTEMCTL, ["start", unit ?? path]) : runTool(MOUNT, [path]));
     if (code !== 0) throw new VirtxError("unavailable", stderr);
   },
 };

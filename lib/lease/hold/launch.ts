@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0-or-later
 import { VirtxError } from "../../model/error.ts";
 import { runInForeground } from "../../posix/foreground.ts";
+import { hasSystemd } from "../../posix/has_systemd.ts";
 import { programPath } from "../../posix/program_path.ts";
-import { unlessMissing } from "../../posix/unless_missing.ts";
 
 export const HOLD_SERVICE = "virtxd-hold";
 
@@ -26,8 +26,7 @@ const PROPERTIES: readonly string[] = [
 
 /** Starts the hold service so that it outlives this process. @throws VirtxError unavailable */
 export async function launchHoldService(directory: string): Promise<void> {
-  const hasSystemd = await unlessMissing(Deno.stat("/run/systemd/system")) !== undefined;
-  const launcher = hasSystemd
+  const launcher = await hasSystemd()
     ? [
       "systemd-run",
       "--quiet",
